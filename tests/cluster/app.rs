@@ -12,6 +12,7 @@ mod metrics;
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod orders;
 mod positions;
+mod quiet;
 mod silent_leader;
 #[path = "../../proto/client/examples/tracing.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]

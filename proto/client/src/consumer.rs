@@ -167,6 +167,9 @@ impl AssignedPartition {
 pub struct Consumer {
     config: ConsumerConfig,
     partitions: BTreeMap<TopicPartition, AssignedPartition>,
+    /// The partitions that are neither asked nor paused by the caller. Only these are searched for
+    /// the next request, so a partition that waits in a fetch session costs nothing.
+    idle: BTreeSet<TopicPartition>,
     /// Turns the order of partitions in fetches, so that none is always last to be filled.
     turns: BTreeMap<BrokerId, usize>,
     truncations: Vec<Truncation>,
@@ -182,6 +185,7 @@ impl Consumer {
         Consumer {
             config,
             partitions: BTreeMap::new(),
+            idle: BTreeSet::new(),
             turns: BTreeMap::new(),
             truncations: Vec::new(),
             scratch: Vec::new(),
@@ -217,12 +221,16 @@ impl Consumer {
             is_paused: known.is_some_and(|known| known.is_paused),
             paused_until_ms: 0,
         };
+        if !assigned.is_paused {
+            self.idle.insert(partition.clone());
+        }
         self.partitions.insert(partition, assigned);
     }
 
     /// Removes a partition.
     pub fn unassign(&mut self, partition: &TopicPartition) {
         self.partitions.remove(partition);
+        self.idle.remove(partition);
     }
 
     /// Fetches no more records of a partition until it is resumed. Its position stays.
@@ -244,6 +252,11 @@ impl Consumer {
     fn set_paused(&mut self, partition: &TopicPartition, is_paused: bool) {
         if let Some(assigned) = self.partitions.get_mut(partition) {
             assigned.is_paused = is_paused;
+            if is_paused {
+                self.idle.remove(partition);
+            } else if !assigned.asked {
+                self.idle.insert(partition.clone());
+            }
         }
     }
 
@@ -254,11 +267,17 @@ impl Consumer {
 
     /// The partitions that are not paused, and have no request under way.
     pub(crate) fn idle_partitions(&self) -> impl Iterator<Item = &TopicPartition> {
-        let idle = self
-            .partitions
-            .iter()
-            .filter(|(_, it)| !it.asked && !it.is_paused);
-        idle.map(|(partition, _)| partition)
+        self.idle.iter()
+    }
+
+    /// Notes that the request for a partition has ended, or that its answer will not be used.
+    pub(crate) fn release(&mut self, partition: &TopicPartition) {
+        if let Some(assigned) = self.partitions.get_mut(partition)
+            && std::mem::take(&mut assigned.asked)
+            && !assigned.is_paused
+        {
+            self.idle.insert(partition.clone());
+        }
     }
 
     /// The offset of the next record to be read; `None` until it was found.
@@ -318,28 +337,27 @@ impl Consumer {
         mut wanted: impl FnMut(&TopicPartition, &mut AssignedPartition) -> Option<T>,
     ) -> BTreeMap<BrokerId, Vec<T>> {
         let mut by_broker: BTreeMap<BrokerId, Vec<T>> = BTreeMap::new();
-        for (partition, assigned) in &mut self.partitions {
-            if assigned.asked || assigned.is_paused || now_ms < assigned.paused_until_ms {
-                continue;
+        self.idle.retain(|partition| {
+            let assigned = self.partitions.get_mut(partition).expect("it is assigned");
+            debug_assert!(!assigned.asked && !assigned.is_paused, "{partition}");
+            if now_ms >= assigned.paused_until_ms
+                && let Some(item) = wanted(partition, assigned)
+                && let Some(broker) = leader(partition)
+            {
+                assigned.asked = true;
+                by_broker.entry(broker).or_default().push(item);
             }
-            let Some(item) = wanted(partition, assigned) else {
-                continue;
-            };
-            let Some(broker) = leader(partition) else {
-                continue;
-            };
-            assigned.asked = true;
-            by_broker.entry(broker).or_default().push(item);
-        }
+            !assigned.asked
+        });
         by_broker
     }
 
     /// Takes the answer to a lookup. `None` means that no record is that late.
     pub fn found(&mut self, partition: &TopicPartition, offset: Option<Offset>) {
+        self.release(partition);
         let Some(assigned) = self.partitions.get_mut(partition) else {
             return;
         };
-        assigned.asked = false;
         assigned.paused_until_ms = 0;
         if let Position::Sought(_) = assigned.position {
             // No record is late enough: the next one to come will be.
@@ -357,10 +375,10 @@ impl Consumer {
         code: ErrorCode,
         now_ms: u64,
     ) -> Result<Reaction, ConsumeError> {
+        self.release(partition);
         let Some(assigned) = self.partitions.get_mut(partition) else {
             return Ok(Reaction::Retry);
         };
-        assigned.asked = false;
         assigned.paused_until_ms = now_ms + self.config.retry_pause_ms;
         if code == ErrorCode::OffsetOutOfRange
             && let Position::At(offset) = assigned.position
@@ -383,8 +401,8 @@ impl Consumer {
 
     /// Notes that no answer came.
     pub fn lost(&mut self, partition: &TopicPartition, now_ms: u64) {
+        self.release(partition);
         if let Some(assigned) = self.partitions.get_mut(partition) {
-            assigned.asked = false;
             assigned.paused_until_ms = now_ms + self.config.retry_pause_ms;
         }
     }
@@ -413,10 +431,10 @@ impl Consumer {
         fetched: FetchedPartition<'_>,
         mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>) -> bool,
     ) -> Result<u64, ConsumeError> {
+        self.release(partition);
         let Some(assigned) = self.partitions.get_mut(partition) else {
             return Ok(0);
         };
-        assigned.asked = false;
         assigned.paused_until_ms = 0;
         assigned.high_watermark = fetched.high_watermark;
         let Position::At(mut position) = assigned.position else {
@@ -483,17 +501,19 @@ impl Consumer {
 
     /// The next time after `now_ms` at which a pause ends.
     pub(crate) fn next_time_ms(&self, now_ms: u64) -> u64 {
-        let times = self.partitions.values().map(|it| it.paused_until_ms);
-        times
+        self.pause_ends_ms()
             .filter(|at_ms| *at_ms > now_ms)
             .fold(u64::MAX, u64::min)
     }
 
     /// When a pause ends, if nothing is under way; `None` if there is no pause.
     pub fn wake_at_ms(&self) -> Option<u64> {
-        let waiting = self.partitions.values();
-        let waiting = waiting.filter(|assigned| !assigned.asked && !assigned.is_paused);
-        waiting.map(|assigned| assigned.paused_until_ms).min()
+        self.pause_ends_ms().min()
+    }
+
+    fn pause_ends_ms(&self) -> impl Iterator<Item = u64> {
+        let idle = self.idle.iter();
+        idle.map(|partition| self.partitions[partition].paused_until_ms)
     }
 }
 

@@ -188,6 +188,9 @@ struct Membership {
     assigned: Partitions,
     /// The partitions that the owner reads.
     owned: Partitions,
+    /// Whether one of them has changed since they were equal. Each step asks for a change, and a
+    /// comparison would read all partitions.
+    may_differ: bool,
     /// Whether the group went on without the member, and others may read what the owner reads.
     is_fenced: bool,
     /// When to send the next heartbeat.
@@ -208,16 +211,25 @@ impl Membership {
         self.instance_id.clone().map(Cow::Owned)
     }
 
+    fn assign(&mut self, partitions: Partitions) {
+        self.assigned = partitions;
+        self.may_differ = true;
+    }
+
     /// Removes the member's partitions, because the group went on without it.
     fn fence(&mut self) {
         self.generation = JOINING;
-        self.assigned.clear();
+        self.assign(Partitions::new());
         self.is_fenced = true;
     }
 
     /// What the owner must change to read what is assigned. Partitions are given up first. The next
     /// heartbeat reports the change at once.
     fn change(&mut self) -> Option<Step> {
+        if !self.may_differ {
+            self.is_fenced = false;
+            return None;
+        }
         let Membership {
             assigned, owned, ..
         } = self;
@@ -238,6 +250,7 @@ impl Membership {
             return Some(Step::Revoke(gone));
         }
         self.is_fenced = false;
+        self.may_differ = false;
         let new = differ(assigned, owned);
         if new.is_empty() {
             return None;
@@ -306,6 +319,7 @@ impl Member {
                 generation: JOINING,
                 assigned: Partitions::new(),
                 owned: Partitions::new(),
+                may_differ: false,
                 is_fenced: false,
                 due_at_ms: 0,
                 paused_until_ms: 0,
@@ -387,7 +401,7 @@ impl Member {
     }
 
     pub(crate) fn has_change(&self) -> bool {
-        self.base.owned != self.base.assigned
+        self.base.may_differ && self.base.owned != self.base.assigned
     }
 
     /// The half of [`Member::next`] that changes the partitions.
@@ -400,6 +414,7 @@ impl Member {
         for partition in partitions {
             self.base.owned.remove(partition);
         }
+        self.base.may_differ = true;
         self.hurry();
     }
 

@@ -97,6 +97,8 @@ pub struct Router {
     learned_ms: Option<u64>,
     /// When a refresh was last begun, for the pause between two.
     asked_ms: Option<u64>,
+    /// See [`Router::revision`].
+    revision: u64,
 }
 
 /// The shortest time between two refreshes: leaders take about this long to change, and a
@@ -118,6 +120,7 @@ impl Default for Router {
             stale: true,
             learned_ms: None,
             asked_ms: None,
+            revision: 0,
         }
     }
 }
@@ -126,6 +129,11 @@ impl Router {
     /// The cluster's id, once known.
     pub fn cluster_id(&self) -> Option<&str> {
         self.cluster_id.as_deref()
+    }
+
+    /// Increases whenever a broker, a topic or a leader may have changed.
+    pub(crate) fn revision(&self) -> u64 {
+        self.revision
     }
 
     /// The broker that answers for the controller.
@@ -206,6 +214,7 @@ impl Router {
             }
             self.topics.insert(Arc::clone(&topic.name), topic);
         }
+        self.revision += 1;
         self.stale = false;
         self.learned_ms = Some(now_ms);
     }
@@ -223,6 +232,7 @@ impl Router {
         }
         partition.leader = Some(leader);
         partition.leader_epoch = epoch;
+        self.revision += 1;
         self.stale |= !known;
         known
     }
@@ -238,6 +248,7 @@ impl Router {
     /// Forgets a topic that was deleted.
     pub fn forget(&mut self, topic: &str) {
         self.topics.remove(topic);
+        self.revision += 1;
     }
 
     /// Notes that something was not where it should be, or could not be reached.

@@ -338,24 +338,28 @@ impl Consume {
             .transpose()?;
         let mut advanced = Instant::now();
         loop {
-            open.retain_mut(|(one, start)| {
-                let Some(position) = consumer.position(one) else {
-                    return true;
-                };
-                if std::mem::replace(start, Start::Offset(position)) != *start {
-                    advanced = Instant::now();
-                }
-                let goes_on = printer.ends.get(one).is_none_or(|end| position < *end);
-                if !goes_on {
-                    consumer.unassign(one);
-                }
-                goes_on
-            });
+            // Without an end, only the search for outages needs the positions. Most may be quiet.
+            let needs_positions = outages.as_ref().is_none_or(Outages::is_due);
+            if needs_positions {
+                open.retain_mut(|(one, start)| {
+                    let Some(position) = consumer.position(one) else {
+                        return true;
+                    };
+                    if std::mem::replace(start, Start::Offset(position)) != *start {
+                        advanced = Instant::now();
+                    }
+                    let goes_on = printer.ends.get(one).is_none_or(|end| position < *end);
+                    if !goes_on {
+                        consumer.unassign(one);
+                    }
+                    goes_on
+                });
+            }
             let is_stalled = !self.is_open_ended() && advanced.elapsed() >= STALL_MAX;
             if open.is_empty() || is_stalled || printer.is_done() {
                 return Ok(());
             }
-            if let Some(outages) = &mut outages {
+            if let Some(outages) = outages.as_mut().filter(|_| needs_positions) {
                 outages.look_if_due(open.iter().map(|(one, _)| one), progress);
                 outages.note_store_if_due(open, progress);
             }

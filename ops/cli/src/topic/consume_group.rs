@@ -73,32 +73,35 @@ impl Membership<'_> {
         let mut uncommitted = Offsets::new();
         while !printer.is_done() && !stop.load(Relaxed) {
             let has_partitions = consumer.partitions().next().is_some();
-            let unread = consumer.partitions().filter(|one| {
-                self.is_open_ended || !printer.is_at_end(one, consumer.position(one))
-            });
-            let unread: Vec<_> = unread.collect();
-            outages.look_if_due(unread.iter().copied(), progress);
-            // All partitions that still look for their time have the same one.
-            let time = self.starts.first().map(|(_, start)| *start);
-            let time = time.filter(|start| matches!(start, Start::Timestamp(_)));
-            let position = |one| consumer.position(one).map(Start::Offset).or(time);
-            let positions = unread
-                .iter()
-                .filter_map(|&one| Some((one.clone(), position(one)?)));
-            let positions: Vec<_> = positions.collect();
-            if !self.is_open_ended && has_partitions {
-                if unread.is_empty() {
-                    break;
+            // Without an end, only the search for outages needs the positions. Most may be quiet.
+            if !self.is_open_ended || outages.is_due() {
+                let unread = consumer.partitions().filter(|one| {
+                    self.is_open_ended || !printer.is_at_end(one, consumer.position(one))
+                });
+                let unread: Vec<_> = unread.collect();
+                outages.look_if_due(unread.iter().copied(), progress);
+                // All partitions that still look for their time have the same one.
+                let time = self.starts.first().map(|(_, start)| *start);
+                let time = time.filter(|start| matches!(start, Start::Timestamp(_)));
+                let position = |one| consumer.position(one).map(Start::Offset).or(time);
+                let positions = unread
+                    .iter()
+                    .filter_map(|&one| Some((one.clone(), position(one)?)));
+                let positions: Vec<_> = positions.collect();
+                if !self.is_open_ended && has_partitions {
+                    if unread.is_empty() {
+                        break;
+                    }
+                    if unread.iter().all(|one| outages.is_lost(one)) {
+                        return Ok(outages.gaps);
+                    }
+                    let stuck = outages.stuck_at(positions);
+                    if !stuck.is_empty() {
+                        return Ok(stuck);
+                    }
+                } else {
+                    outages.note_store_if_due(&positions, progress);
                 }
-                if unread.iter().all(|one| outages.is_lost(one)) {
-                    return Ok(outages.gaps);
-                }
-                let stuck = outages.stuck_at(positions);
-                if !stuck.is_empty() {
-                    return Ok(stuck);
-                }
-            } else {
-                outages.note_store_if_due(&positions, progress);
             }
             if has_partitions {
                 idle_since = None;

@@ -53,6 +53,11 @@ impl Outages {
         })
     }
 
+    /// Whether [`Outages::look_if_due`] or [`Outages::note_store_if_due`] would ask the cluster.
+    pub(super) fn is_due(&self) -> bool {
+        self.looked.min(self.store.0).elapsed() >= LOOK_EVERY
+    }
+
     /// Says which of the partitions have gone, have returned, or wait for a transaction.
     pub(super) fn look_if_due<'p>(
         &mut self,

@@ -122,10 +122,10 @@ impl Consumer {
         check: &PositionCheck,
         found: Option<(LeaderEpoch, Offset)>,
     ) -> Result<(), ConsumeError> {
+        self.release(&check.partition);
         let Some(assigned) = self.partitions.get_mut(&check.partition) else {
             return Ok(());
         };
-        assigned.asked = false;
         let Some(position) = assigned.offset() else {
             return Ok(());
         };
@@ -152,13 +152,6 @@ impl Consumer {
         assigned.position = Position::At(common);
         assigned.high_watermark = None;
         Ok(())
-    }
-
-    /// Notes that the answer to a request for the partition will not be used.
-    pub(crate) fn release(&mut self, partition: &TopicPartition) {
-        if let Some(assigned) = self.partitions.get_mut(partition) {
-            assigned.asked = false;
-        }
     }
 }
 

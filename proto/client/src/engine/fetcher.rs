@@ -1,4 +1,7 @@
 //! Fetches the partitions of a [`Consumer`]: one connection to each broker, with one fetch.
+//!
+//! A partition that a session's answer leaves out is quiet. It stays asked in the [`Consumer`], and
+//! no step looks at it until an answer has it, its owner moves it, or its route may have changed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -23,6 +26,11 @@ use crate::router::{Broker, Router};
 
 /// How long a closer replica is used before the leader is asked again.
 const NEARBY_MS: u64 = 10 * REFRESH_EVERY_MS;
+/// A consumer that is not in the background may end after a few fetches, and its sessions would
+/// take the places of others. So it asks for one only after this many answers of a broker in which
+/// at least `QUIET_PARTITIONS_MIN` partitions had no records.
+const QUIET_ANSWERS_MIN: u32 = 8;
+const QUIET_PARTITIONS_MIN: usize = 8;
 
 /// Where a consumer is in its partitions. Its owner may move them between two steps.
 #[derive(Debug)]
@@ -84,10 +92,25 @@ pub(crate) type RecordSink<'s> =
 struct SourceLine {
     line: Line,
     session: FetchSession,
-    /// The partitions of the fetch under way, and when its wait ends.
+    /// How many more answers with quiet partitions come before it uses `session`.
+    answers_until_session: u32,
+    /// The router's revision from which the quiet partitions have their routes. `None` if a closer
+    /// replica has expired since.
+    routed_in: Option<u64>,
+    /// The partitions of the fetch under way that are not quiet, and when its wait ends.
     fetch: Option<(AskedPartitions, u64)>,
     /// The last partition that has got records. Those in front fill an answer, so it goes last.
     served: Option<TopicPartition>,
+}
+
+impl SourceLine {
+    fn uses_session(&self) -> bool {
+        self.answers_until_session == 0
+    }
+
+    fn is_free(&mut self, turn: &mut Turn) -> bool {
+        self.fetch.is_none() && self.line.is_ready(turn)
+    }
 }
 
 /// The connections of a consumer.
@@ -100,6 +123,8 @@ pub(crate) struct Fetcher {
     inquiries: BTreeMap<BrokerId, (Line, Inquiry)>,
     /// Closer replicas, and until when they are used.
     nearby: BTreeMap<TopicPartition, (BrokerId, u64)>,
+    /// None of them expires before this time.
+    nearby_until_ms: u64,
     /// Why the last request to a broker has failed. `None` stands for the look at the cluster.
     failures: BTreeMap<Option<BrokerId>, String>,
     /// The topics that the last look has lacked, wholly or in part.
@@ -108,8 +133,10 @@ pub(crate) struct Fetcher {
     first_part: usize,
     /// The owner takes these after each step.
     pub(crate) news: Vec<FetchNews>,
-    /// Kafka's `client.rack`, or empty. With one, each broker keeps a session.
-    session_rack: Option<String>,
+    /// Kafka's `client.rack`, or empty.
+    rack: String,
+    /// The first value of [`SourceLine::answers_until_session`].
+    answers_until_session: u32,
     /// The pause of a partition that is missing, or whose error goes to the owner.
     failure_pause_ms: u64,
 }
@@ -122,18 +149,21 @@ impl Fetcher {
             sources: BTreeMap::new(),
             inquiries: BTreeMap::new(),
             nearby: BTreeMap::new(),
+            nearby_until_ms: u64::MAX,
             failures: BTreeMap::new(),
             missing: BTreeSet::new(),
             first_part: 0,
             news: Vec::new(),
-            session_rack: None,
+            rack: String::new(),
+            answers_until_session: QUIET_ANSWERS_MIN,
             failure_pause_ms: 0,
         }
     }
 
     /// For an owner that takes steps all the time. It keeps sessions, and notices new partitions.
     pub(crate) fn in_background(mut self, rack: Option<&str>, failure_pause_ms: u64) -> Fetcher {
-        self.session_rack = Some(rack.unwrap_or_default().to_owned());
+        rack.unwrap_or_default().clone_into(&mut self.rack);
+        self.answers_until_session = 0;
         (self.failure_pause_ms, self.lookout.every_ms) = (failure_pause_ms, REFRESH_EVERY_MS);
         self
     }
@@ -175,7 +205,25 @@ impl Fetcher {
             }
             source.line.reset();
             source.session.reset();
+            // The next connection may reach another core, which cannot end this session.
+            source.answers_until_session = self.answers_until_session;
         }
+    }
+
+    /// Gives the quiet partitions back to the consumer if their session has ended, or if they may
+    /// have another route. Returns whether there were any.
+    fn wake_outdated(&mut self, core: &mut Consumer, router: &Router) -> bool {
+        let (revision, mut has_woken) = (Some(router.revision()), false);
+        for source in self.sources.values_mut().filter(|it| it.fetch.is_none()) {
+            let routed_in = std::mem::replace(&mut source.routed_in, revision);
+            if routed_in != revision || !source.session.is_open() {
+                for partition in source.session.wake_all().keys() {
+                    core.release(partition);
+                    has_woken = true;
+                }
+            }
+        }
+        has_woken
     }
 
     pub(crate) fn forget_moved(&mut self, positions: &mut ReadPositions) {
@@ -183,8 +231,13 @@ impl Fetcher {
         if moved.is_empty() {
             return;
         }
-        for (asked, _) in self.sources.values_mut().filter_map(|it| it.fetch.as_mut()) {
-            asked.retain(|partition, _| !moved.contains(partition));
+        for source in self.sources.values_mut() {
+            for partition in &moved {
+                source.session.wake(partition);
+                if let Some((asked, _)) = &mut source.fetch {
+                    asked.remove(partition);
+                }
+            }
         }
         for (_, inquiry) in self.inquiries.values_mut() {
             inquiry.forget(|partition| moved.contains(partition));
@@ -269,6 +322,7 @@ impl Fetcher {
         self.forget_moved(positions);
         let core = &mut positions.core;
         self.leave_silent(router, turn);
+        self.wake_outdated(core, router);
         let is_missing = |it: &TopicPartition| {
             self.missing.contains(&it.topic) && router.partition(it).is_none()
         };
@@ -295,19 +349,31 @@ impl Fetcher {
         self.inquire(core, router, turn);
     }
 
+    fn expire_nearby(&mut self, now_ms: u64) {
+        if now_ms < self.nearby_until_ms {
+            return;
+        }
+        self.nearby.retain(|_, (_, until_ms)| *until_ms > now_ms);
+        let times = self.nearby.values().map(|(_, until_ms)| *until_ms);
+        self.nearby_until_ms = times.fold(u64::MAX, u64::min);
+        for source in self.sources.values_mut() {
+            source.routed_in = None;
+        }
+    }
+
     /// Stops waiting for silent brokers whose partitions are fetched elsewhere now.
     fn leave_silent(&mut self, router: &mut Router, turn: &mut Turn) {
-        self.nearby
-            .retain(|_, (_, until_ms)| *until_ms > turn.now_ms);
+        self.expire_nearby(turn.now_ms);
         for (broker, source) in &mut self.sources {
             if source.line.is_silent(turn) {
                 self.lookout.doubt(router, turn);
                 self.nearby.retain(|_, (replica, _)| replica != broker);
                 let is_here = |partition| router.leader(partition) == Some(*broker);
-                let asked = source.fetch.as_ref().map(|(asked, _)| asked);
-                if router.broker(*broker).is_none()
-                    || asked.is_some_and(|it| it.is_empty() || !it.keys().all(is_here))
-                {
+                let is_needless = source.fetch.as_ref().is_some_and(|(asked, _)| {
+                    let mut all = asked.keys().chain(source.session.quiet()).peekable();
+                    all.peek().is_none() || !all.all(is_here)
+                });
+                if router.broker(*broker).is_none() || is_needless {
                     source.line.fail(TransportError::TimedOut.into());
                     turn.again();
                 }
@@ -324,8 +390,10 @@ impl Fetcher {
         }
     }
 
-    fn learn(&mut self, news: TopicNews, core: &Consumer, router: &Router) {
-        self.failures.remove(&None);
+    fn learn(&mut self, news: TopicNews, core: &mut Consumer, router: &Router) {
+        self.wake_outdated(core, router);
+        self.failures
+            .retain(|broker, _| broker.is_some_and(|it| router.broker(it).is_some()));
         let absent = core
             .partitions()
             .filter(|it| router.partition(it).is_none())
@@ -387,31 +455,41 @@ impl Fetcher {
         turn: &mut Turn,
     ) -> Vec<BrokerId> {
         let (now_ms, config) = (turn.now_ms, *core.config());
+        if self.wake_outdated(core, router) {
+            // Their positions may need a check.
+            turn.again();
+        }
+        let may_fetch = |broker, turn: &mut Turn| {
+            // A fetch that began now would keep the other partitions of its leader waiting.
+            let inquiry = self.inquiries.get(&broker);
+            bounds(broker).is_some() && inquiry.is_none_or(|(line, _)| line.is_silent(turn))
+        };
         let route = |partition: &TopicPartition| {
             let broker =
-                source(&self.nearby, router, partition).filter(|it| bounds(*it).is_some())?;
-            // A fetch that began now would keep the other partitions of its leader waiting.
-            if self
-                .inquiries
-                .get(&broker)
-                .is_some_and(|(line, _)| !line.is_silent(turn))
-            {
-                return None;
-            }
+                source(&self.nearby, router, partition).filter(|it| may_fetch(*it, turn))?;
             let source = self.sources.entry(broker).or_insert_with(|| {
                 let mut line = Line::new(&self.network, router.broker(broker).map(Broker::address));
                 line.retry_pause_ms = line.retry_pause_ms.min(config.retry_pause_ms).max(1);
                 SourceLine {
                     line,
                     session: FetchSession::default(),
+                    answers_until_session: self.answers_until_session,
+                    routed_in: Some(router.revision()),
                     fetch: None,
                     served: None,
                 }
             });
-            (source.fetch.is_none() && source.line.is_ready(turn)).then_some(broker)
+            source.is_free(turn).then_some(broker)
         };
+        let mut due = core.take_checked(router, route, now_ms);
+        for (broker, source) in &mut self.sources {
+            if source.session.quiet().len() > 0 && may_fetch(*broker, turn) && source.is_free(turn)
+            {
+                due.entry(*broker).or_default();
+            }
+        }
         let mut brokers = Vec::new();
-        for (broker, positions) in core.take_checked(router, route, now_ms) {
+        for (broker, positions) in due {
             let source = self.sources.get_mut(&broker).expect("it was found ready");
             let bounds = bounds(broker).expect("it was routed");
             let mut positions: Vec<_> = positions.into_iter().map(FetchPosition::of).collect();
@@ -419,11 +497,11 @@ impl Fetcher {
                 positions.partition_point(|it| Some(&it.partition) <= source.served.as_ref());
             positions.rotate_left(first);
             source.fetch = Some((asked_for(&positions), now_ms + bounds.wait_ms()));
-            let request = match &self.session_rack {
-                Some(rack) => source
-                    .session
-                    .request(positions, (config.isolation, rack), bounds),
-                None => crate::driver::fetch_request(&positions, config.isolation, bounds),
+            let request = if source.uses_session() {
+                let reader = (config.isolation, self.rack.as_str());
+                source.session.request(positions, reader, bounds)
+            } else {
+                crate::driver::fetch_request(&positions, config.isolation, bounds)
             };
             let version = source.line.version(ApiKey::Fetch, i16::MAX);
             source.line.send_with(
@@ -459,9 +537,10 @@ impl Fetcher {
             let taken =
                 reply.and_then(|it| self.take((broker, &it), &mut asked, (core, router), sink));
             if let Err(error) = taken {
-                self.sources
-                    .entry(broker)
-                    .and_modify(|it| it.session.reset());
+                if let Some(source) = self.sources.get_mut(&broker) {
+                    source.session.reset();
+                    asked.append(&mut source.session.wake_all());
+                }
                 self.nearby.retain(|_, (replica, _)| *replica != broker);
                 self.note_failure(Some(broker), error);
                 router.suspect();
@@ -494,8 +573,10 @@ impl Fetcher {
             ClientError::check("fetch", answer.error_code, None)?;
         }
         self.failures.remove(&Some(broker));
+        source.session.wake_answered(&answer, asked);
         let (mut parts, isolation) = (answered(&answer, asked), core.config().isolation);
-        if self.session_rack.is_some() {
+        let uses_session = source.uses_session();
+        if uses_session {
             let sound = parts.iter().filter(|(_, data)| data.error_code == 0);
             let ends = sound.map(|(it, data)| (it.clone(), readable_until(data, isolation)));
             let count = answer
@@ -504,10 +585,10 @@ impl Fetcher {
                 .map(|topic| topic.partitions.len())
                 .sum();
             source.session.note_ends(ends.collect(), count);
+        } else if parts.iter().filter(|it| !has_records(&it.1)).count() >= QUIET_PARTITIONS_MIN {
+            source.answers_until_session -= 1;
         }
-        let served = parts
-            .iter()
-            .rfind(|(_, data)| data.records.bytes().is_some_and(|it| !it.is_empty()));
+        let served = parts.iter().rfind(|(_, data)| has_records(data));
         source.served = served.map(|(it, _)| it.clone()).or(source.served.take());
         self.first_part = (self.first_part + 1) % parts.len().max(1);
         parts.rotate_left(self.first_part);
@@ -530,22 +611,36 @@ impl Fetcher {
                 self.redirect(partition, data, (core, router));
             }
         }
-        // A session leaves out what has not changed.
-        for (partition, _) in &asked
-            .extract_if(.., |_, _| self.session_rack.is_some())
-            .collect::<Vec<_>>()
-        {
-            core.release(partition);
-            sink(
-                core,
-                FetchedPart {
-                    broker,
-                    partition,
-                    reply,
-                    data: None,
-                    end: self.sources[&broker].session.end(partition),
-                },
-            )?;
+        if uses_session {
+            self.take_left_out((broker, reply), asked, core, sink)?;
+        }
+        Ok(())
+    }
+
+    /// A session leaves out what has not changed. `sink` hears of that once for each partition.
+    fn take_left_out(
+        &mut self,
+        (broker, reply): (BrokerId, &FetchReply),
+        asked: &mut AskedPartitions,
+        core: &mut Consumer,
+        sink: &mut RecordSink<'_>,
+    ) -> Result<(), ConsumeError> {
+        let source = self.sources.get_mut(&broker).expect("it has answered");
+        while let Some((partition, _)) = asked.pop_first() {
+            source.session.note_quiet(&partition);
+            let (partition, data, end) = (&partition, None, source.session.end(&partition));
+            if let Some(end) = end {
+                // A seek has made the consumer forget it.
+                core.pass(partition, std::iter::empty(), end);
+            }
+            let part = FetchedPart {
+                broker,
+                partition,
+                reply,
+                data,
+                end,
+            };
+            sink(core, part)?;
         }
         Ok(())
     }
@@ -560,10 +655,9 @@ impl Fetcher {
         let (replica, hint) = (BrokerId(data.preferred_read_replica), &data.current_leader);
         let was_nearby = self.nearby.remove(partition).is_some();
         if data.error_code == 0 && router.broker(replica).is_some() {
-            self.nearby.insert(
-                partition.clone(),
-                (replica, self.network.now_ms() + NEARBY_MS),
-            );
+            let until_ms = self.network.now_ms() + NEARBY_MS;
+            self.nearby.insert(partition.clone(), (replica, until_ms));
+            self.nearby_until_ms = self.nearby_until_ms.min(until_ms);
         } else if data.error_code == 0 || was_nearby {
             // A follower may be behind. Only the leader's word moves a position.
             self.apply(Finding::Unanswered, partition.clone(), (core, router));
@@ -578,6 +672,10 @@ impl Fetcher {
             self.apply(finding, partition.clone(), (core, router));
         }
     }
+}
+
+fn has_records(data: &PartitionData<'_>) -> bool {
+    data.records.bytes().is_some_and(|it| !it.is_empty())
 }
 
 /// The broker that a partition is fetched from.

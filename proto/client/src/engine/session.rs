@@ -1,13 +1,15 @@
 //! A fetch session (KIP-227): a fetch names only the partitions that have changed.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
-use streambus_proto::messages::FetchRequest;
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::messages::fetch_request::ForgottenTopic;
+use streambus_proto::messages::{FetchRequest, FetchResponse};
 
 use crate::consumer::Isolation;
+use crate::driver::fetch::AskedPartitions;
 use crate::driver::{FetchBounds, FetchPosition, fetch_request};
 use crate::partition::TopicPartition;
 
@@ -18,19 +20,30 @@ pub(super) struct FetchSession {
     id: i32,
     /// 0 asks for a new session, and ends the one with this id.
     epoch: i32,
+    /// The partitions of the last request that are not quiet.
     known: BTreeMap<TopicPartition, FetchPosition>,
+    /// The partitions that an answer has left out. Each fetch includes them, without any work for
+    /// them, until they are woken.
+    quiet: BTreeMap<TopicPartition, FetchPosition>,
+    /// The names of their topics.
+    names: BTreeMap<TopicId, Arc<str>>,
     /// Where the partitions ended in their last answers. Later answers leave out what is the same.
     ends: BTreeMap<TopicPartition, Offset>,
 }
 
 impl FetchSession {
-    /// The next request. It must be answered, or the session [reset](FetchSession::reset).
+    /// The next request, for these partitions and the quiet ones. It must be answered, or the
+    /// session [reset](FetchSession::reset). Wake all partitions first if the session is not open,
+    /// or if a topic may have another id.
     pub(super) fn request(
         &mut self,
         mut positions: Vec<FetchPosition>,
         (isolation, rack): (Isolation, &str),
         bounds: FetchBounds,
     ) -> FetchRequest<'static> {
+        for position in &positions {
+            self.wake(&position.partition);
+        }
         let wanted = positions
             .iter()
             .map(|it| (it.partition.clone(), it.clone()));
@@ -40,6 +53,7 @@ impl FetchSession {
                 .is_some_and(|old| old.topic_id != it.topic_id)
         };
         if self.epoch == 0 || positions.iter().any(is_replaced) {
+            debug_assert!(self.quiet.is_empty(), "a full fetch would lack them");
             self.epoch = 0;
             gone.clear();
             self.ends.clear();
@@ -99,6 +113,63 @@ impl FetchSession {
         self.ends.get(partition).copied()
     }
 
+    /// Whether the broker remembers the partitions for the next request.
+    pub(super) fn is_open(&self) -> bool {
+        self.epoch != 0
+    }
+
+    pub(super) fn quiet(&self) -> impl ExactSizeIterator<Item = &TopicPartition> {
+        self.quiet.keys()
+    }
+
+    /// Notes that the last answer has left out a partition.
+    pub(super) fn note_quiet(&mut self, partition: &TopicPartition) {
+        let position = self.known.remove(partition).expect("the request had it");
+        self.names
+            .insert(position.topic_id, Arc::clone(&partition.topic));
+        self.quiet.insert(partition.clone(), position);
+    }
+
+    /// Makes the next request forget a quiet partition, unless it has a position for it. Returns
+    /// the id of its topic, or `None` if it was not quiet.
+    pub(super) fn wake(&mut self, partition: &TopicPartition) -> Option<TopicId> {
+        let (partition, position) = self.quiet.remove_entry(partition)?;
+        let id = position.topic_id;
+        self.known.insert(partition, position);
+        Some(id)
+    }
+
+    /// Wakes all quiet partitions, and returns them.
+    pub(super) fn wake_all(&mut self) -> AskedPartitions {
+        let woken = self.quiet.iter().map(|(it, at)| (it.clone(), at.topic_id));
+        let woken = woken.collect();
+        self.known.append(&mut self.quiet);
+        self.names.clear();
+        woken
+    }
+
+    /// Wakes the quiet partitions that an answer has, and adds them to `asked`.
+    pub(super) fn wake_answered(
+        &mut self,
+        answer: &FetchResponse<'_>,
+        asked: &mut AskedPartitions,
+    ) {
+        if self.quiet.is_empty() {
+            return;
+        }
+        for topic in &answer.responses {
+            let name = match topic.topic_id {
+                TopicId::ZERO => Some(Arc::from(&*topic.topic)),
+                id => self.names.get(&id).cloned(),
+            };
+            let Some(name) = name else { continue };
+            for data in &topic.partitions {
+                let partition = TopicPartition::new(Arc::clone(&name), data.partition_index);
+                asked.extend(self.wake(&partition).map(|id| (partition, id)));
+            }
+        }
+    }
+
     pub(super) fn reset(&mut self) {
         self.epoch = 0;
     }
@@ -106,8 +177,6 @@ impl FetchSession {
 
 #[cfg(test)]
 mod tests {
-    use streambus_proto::ids::TopicId;
-
     use super::*;
 
     /// The session's id and epoch, the partitions that are named, and those that are forgotten.
@@ -136,6 +205,23 @@ mod tests {
             forgotten.extend(topic.partitions.iter());
         }
         (request.session_id, request.session_epoch, named, forgotten)
+    }
+
+    #[test]
+    fn a_quiet_partition_stays_in_the_session_until_it_is_woken() {
+        let mut session = FetchSession::default();
+        let [first, second] = [1, 2].map(|index| TopicPartition::new("t", index));
+        next(&mut session, 1, &[(0, 0), (1, 0), (2, 0)]);
+        session.answered(ErrorCode::None, 7);
+        session.note_quiet(&first);
+        session.note_quiet(&second);
+        assert_eq!(next(&mut session, 1, &[(0, 3)]), (7, 1, vec![0], vec![]));
+        session.answered(ErrorCode::None, 7);
+        session.wake(&first);
+        assert_eq!(next(&mut session, 1, &[(0, 3)]), (7, 2, vec![], vec![1]));
+        session.answered(ErrorCode::None, 7);
+        assert_eq!(Vec::from_iter(session.wake_all().into_keys()), [second]);
+        assert_eq!(next(&mut session, 1, &[(2, 0)]), (7, 3, vec![], vec![0]));
     }
 
     #[test]

@@ -17,6 +17,7 @@ use streambus_proto::messages::{
     HeartbeatRequest, JoinGroupRequest, JoinGroupResponse, LeaveGroupRequest, SyncGroupRequest,
 };
 
+use super::Partitions;
 use super::assignor::{Members, Sizes, Strategy};
 use super::subscription::{MemberSubscription, read_assignment, write_assignment};
 use super::{
@@ -170,7 +171,7 @@ impl ClassicProtocol {
     fn rejoin(&mut self, base: &mut Membership) {
         self.stage = Stage::Joining;
         if !self.assignor.is_cooperative() {
-            base.assigned.clear();
+            base.assign(Partitions::new());
         }
     }
 
@@ -240,7 +241,7 @@ impl ClassicProtocol {
     fn synced(&mut self, base: &mut Membership, assignment: &[u8], now_ms: u64) {
         // An assignment that cannot be read is none: the leader uses another format.
         let assigned = read_assignment(assignment).unwrap_or_default().into_iter();
-        base.assigned = assigned.map(|name| (name, TopicId::ZERO)).collect();
+        base.assign(assigned.map(|name| (name, TopicId::ZERO)).collect());
         base.due_at_ms = now_ms + heartbeat_interval_ms(base);
         self.assigned_in = base.generation;
         let keeps_all = { base.owned.keys() }.all(|name| base.assigned.contains_key(name));

@@ -31,6 +31,8 @@ pub(super) struct ConsumerProtocol {
     /// The assignment as the coordinator sent it.
     target: Vec<(TopicId, i32)>,
     names: BTreeMap<TopicId, Arc<str>>,
+    /// The router's revision that `names` was last compared with.
+    compared_in: u64,
     /// Whether the assignment has topics whose names are to be looked up.
     needs_names: bool,
     /// The coordinator keeps the names or the pattern that a heartbeat leaves out.
@@ -79,6 +81,9 @@ impl ConsumerProtocol {
     /// Takes back the partitions whose topics the router has seen replaced. The group may give
     /// those of the new topic to others, and stores no commit for them until then.
     pub(super) fn forget_replaced(&mut self, base: &mut Membership, router: &Router) {
+        if std::mem::replace(&mut self.compared_in, router.revision()) == router.revision() {
+            return;
+        }
         let count = self.names.len();
         self.names
             .retain(|id, name| router.topic(name).is_none_or(|topic| topic.id == *id));
@@ -94,7 +99,7 @@ impl ConsumerProtocol {
             let name = Arc::clone(self.names.get(id)?);
             Some((TopicPartition::new(name, *index), *id))
         });
-        base.assigned = named.collect();
+        base.assign(named.collect());
     }
 
     fn take(

@@ -117,8 +117,13 @@ mod tests {
             ..before_all(resource)
         };
         let mut acls = Vec::new();
-        for resource in NAMES.iter().flat_map(|name| [Topic, Group, Subject].map(|it| (it, *name))) {
-            acls.extend([PatternType::Literal, PatternType::Prefixed].map(|it| acl(resource, it, 0)));
+        for resource in NAMES
+            .iter()
+            .flat_map(|name| [Topic, Group, Subject].map(|it| (it, *name)))
+        {
+            acls.extend(
+                [PatternType::Literal, PatternType::Prefixed].map(|it| acl(resource, it, 0)),
+            );
         }
         // This resource takes more than one step.
         acls.extend((1..600).map(|user| acl((Topic, "ab"), PatternType::Literal, user)));
@@ -134,8 +139,17 @@ mod tests {
     fn filters() -> Vec<AclFilter> {
         use PatternType::{Any, Literal, Match, Prefixed};
         let mut filters = Vec::new();
-        for resource_type in [ResourceType::Any, ResourceType::Topic, ResourceType::Subject] {
-            for name in NAMES.into_iter().chain(["", "abécd"]).map(Some).chain([None]) {
+        for resource_type in [
+            ResourceType::Any,
+            ResourceType::Topic,
+            ResourceType::Subject,
+        ] {
+            for name in NAMES
+                .into_iter()
+                .chain(["", "abécd"])
+                .map(Some)
+                .chain([None])
+            {
                 filters.extend([Any, Match, Literal, Prefixed].map(|pattern| AclFilter {
                     resource_type,
                     name: name.map(str::to_owned),

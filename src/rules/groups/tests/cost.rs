@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use allocation_counter::measure;
 use streambus_proto::ids::TopicId;
-use streambus_proto::tenant::marked_prefix;
 use streambus_proto::messages::{ConsumerGroupHeartbeatRequest, HeartbeatRequest};
+use streambus_proto::tenant::marked_prefix;
 
 use super::beat::Beat;
 use super::classic::settled;

@@ -173,7 +173,7 @@ impl ConsumerTask {
                 .get_mut(partition)
                 .expect("it was still asked for");
             let (before, mut outcome) = (core.position(partition), Ok(0));
-            if data.is_none() && own.reported_end == before || room == 0 {
+            if data.map_or(own.reported_end == before, |_| room == 0) {
                 return Ok(());
             }
             let (mut chunk, mut bytes) = (
