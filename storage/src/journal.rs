@@ -93,7 +93,7 @@ pub struct Journal {
 }
 
 impl Journal {
-    /// The last entry that the snapshot includes.
+    /// The last entry that the snapshot includes, or that was [released](Journal::release).
     pub fn snapshot_at(&self) -> EntryId {
         self.entries.snapshot()
     }
@@ -116,6 +116,13 @@ impl Journal {
     /// The entries with these indexes that the journal still has.
     pub fn entries(&self, indexes: Range<u64>) -> impl Iterator<Item = &Entry> {
         self.entries.range(indexes)
+    }
+
+    /// Frees the memory of the oldest entries up to the index `until`, while all take more than
+    /// `kept_bytes`. They stay in the file, but count as part of the snapshot until the next start.
+    /// So they must be committed, and the next snapshot must include them.
+    pub fn release(&mut self, until: u64, kept_bytes: usize) {
+        self.entries.release(until, kept_bytes);
     }
 
     /// The most bytes that an entry may have.

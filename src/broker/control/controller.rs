@@ -200,7 +200,7 @@ impl Controller {
     }
 
     /// Decides as many commands as fit into one write of the log.
-    async fn round(
+    pub(super) async fn round(
         &self,
         image: &mut Image,
         log: &mut MetadataLog,
@@ -216,6 +216,7 @@ impl Controller {
             .collect();
         if !deltas.is_empty() {
             log.commit().await?;
+            log.release();
             publisher.publish(&deltas).await;
         }
         // Refusals wait for the commit too. "The topic exists" may refer to a topic of the same

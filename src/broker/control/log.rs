@@ -322,6 +322,11 @@ impl MetadataLog {
         Ok(self.journal.commit().await?)
     }
 
+    /// Frees the memory of the committed deltas. A standalone node never reads them again.
+    pub(super) fn release(&mut self) {
+        self.journal.release(self.journal.last().index, 0);
+    }
+
     /// See [`close_journal`].
     pub(super) async fn close(&mut self) {
         close_journal(&mut self.journal).await;

@@ -400,9 +400,14 @@ impl Quorum {
             store.set_commit(commit).await.map_err(failed)?;
             store.commit().await.map_err(failed)?;
         }
+        let has_committed = !committed.is_empty() || !light.committed_entries().is_empty();
         self.apply(committed).await?;
         self.apply(light.take_committed_entries()).await?;
         self.raft.advance_apply();
+        // A node that has just started keeps its entries, to compare its history with that of others.
+        if has_committed {
+            self.raft.mut_store().release_applied();
+        }
         Ok(())
     }
 

@@ -21,6 +21,13 @@ pub struct Entry {
     pub data: Vec<u8>,
 }
 
+impl Entry {
+    /// The memory that it takes.
+    fn bytes(&self) -> usize {
+        size_of::<Entry>() + self.data.len()
+    }
+}
+
 /// The state that a Raft node must remember besides its entries.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HardState {
@@ -35,9 +42,11 @@ pub struct HardState {
 /// The entries after a snapshot. No index is skipped, and terms never decrease.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct Entries {
-    /// The last entry that the snapshot includes.
+    /// The last entry that the snapshot includes, or that was released.
     snapshot: EntryId,
     list: VecDeque<Entry>,
+    /// The total of [`Entry::bytes`] in `list`.
+    bytes: usize,
     hard_state: HardState,
 }
 
@@ -95,10 +104,28 @@ impl Entries {
             return Err("an entry has an older term than the one before it");
         }
         let kept = index - self.snapshot.index - 1;
-        self.list
-            .truncate(usize::try_from(kept).expect("entries are in memory"));
-        self.list.push_back(entry);
+        let kept = usize::try_from(kept).expect("entries are in memory");
+        self.bytes -= self.list.drain(kept..).map(|it| it.bytes()).sum::<usize>();
+        self.push(entry);
         Ok(())
+    }
+
+    fn push(&mut self, entry: Entry) {
+        self.bytes += entry.bytes();
+        self.list.push_back(entry);
+    }
+
+    /// Removes the oldest entries up to the index `until`, while all take more than `kept_bytes`.
+    pub(super) fn release(&mut self, until: u64, kept_bytes: usize) {
+        while self.bytes > kept_bytes
+            && let Some(entry) = self.list.pop_front_if(|entry| entry.id.index <= until)
+        {
+            self.bytes -= entry.bytes();
+            self.snapshot = entry.id;
+        }
+        if self.list.capacity() > 4 * self.list.len() {
+            self.list.shrink_to(2 * self.list.len());
+        }
     }
 
     /// Adds an entry that is stored in a snapshot file. Unlike in `append`, it may be committed.
@@ -109,7 +136,7 @@ impl Entries {
         if entry.id.index != self.last().index + 1 || entry.id.term < self.last().term {
             return Err("an entry does not follow the one before it");
         }
-        self.list.push_back(entry);
+        self.push(entry);
         Ok(())
     }
 
@@ -130,13 +157,12 @@ impl Entries {
     /// journal has the same entry `snapshot`. Otherwise they belong to another history.
     pub(super) fn restart(&self, snapshot: EntryId) -> Entries {
         let same = self.term(snapshot.index) == Some(snapshot.term);
-        let list = self
-            .range(snapshot.index + 1..u64::MAX)
-            .filter(|_| same)
-            .cloned();
+        let kept = self.range(snapshot.index + 1..u64::MAX).filter(|_| same);
+        let list: VecDeque<Entry> = kept.cloned().collect();
         Entries {
             snapshot,
-            list: list.collect(),
+            bytes: list.iter().map(Entry::bytes).sum(),
+            list,
             hard_state: HardState {
                 commit: self.hard_state.commit.max(snapshot.index),
                 ..self.hard_state
@@ -159,6 +185,22 @@ mod tests {
     fn terms(entries: &Entries) -> Vec<(u64, u64)> {
         let all = entries.range(entries.snapshot().index + 1..u64::MAX);
         all.map(|entry| (entry.id.index, entry.id.term)).collect()
+    }
+
+    #[test]
+    fn released_entries_are_like_those_of_a_snapshot() {
+        let (mut entries, each) = (Entries::default(), entry(1, 1).bytes());
+        for (term, index) in [(1, 1), (1, 2), (2, 3), (2, 4), (2, 5), (3, 4), (3, 5)] {
+            entries.append(entry(term, index)).expect("it follows");
+        }
+        for (until, kept, first) in [(5, 5, 1), (5, 4, 2), (3, 0, 4), (3, 0, 4)] {
+            entries.release(until, kept * each);
+            assert_eq!(terms(&entries)[0].0, first, "{kept} up to {until}");
+        }
+        assert_eq!((entries.term(2), entries.term(3)), (None, Some(2)));
+        assert!(entries.append(entry(3, 3)).is_err());
+        entries.release(5, 0);
+        assert_eq!((entries.last(), entries.bytes), (entry(3, 5).id, 0));
     }
 
     #[test]

@@ -191,6 +191,31 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
 }
 
 #[test]
+fn a_standalone_node_keeps_no_committed_delta_in_memory() {
+    run(async |dir| {
+        let OpenedLog {
+            mut image, mut log, ..
+        } = opened(&dir).await;
+        let (controller, cores) = (Rc::new(Controller::default()), Rc::new(Cores::default()));
+        // These take more than one log file.
+        for number in 0..40 {
+            let caller = Rc::clone(&controller);
+            let asked = spawn(async move { caller.submit(create(number, 1), file()).await });
+            while image.topic_count() == usize::from(number) {
+                streambus_shards::yield_now().await;
+                controller
+                    .round(&mut image, &mut log, &cores)
+                    .await
+                    .unwrap();
+            }
+            asked.await.unwrap();
+            assert_eq!(log.journal.snapshot_at(), log.journal.last());
+        }
+        assert_eq!(opened(&dir).await.image.topic_count(), 40);
+    });
+}
+
+#[test]
 fn lanes_are_added_and_stay() {
     // Proves that more lanes are durable, that new partitions go to them, and that a snapshot knows
     // them.

@@ -12,6 +12,10 @@ use streambus_storage::journal::{self, EntryId, Journal, Room};
 
 use crate::MetadataScrub;
 
+/// The applied entries in memory take at most this part of a log file: 1 MiB by default, which are
+/// thousands of changes.
+const FILE_PARTS: usize = 16;
+
 /// The journal, with the image as of the last applied entry.
 pub(super) struct Store {
     journal: Journal,
@@ -89,6 +93,16 @@ impl Store {
     /// Makes everything durable that was added.
     pub(super) async fn commit(&mut self) -> Result<(), StorageError> {
         self.journal.commit().await
+    }
+
+    /// Frees the memory of old applied entries. A member that lacks one gets a snapshot. So all stay
+    /// while a member is out of service, until the log file is full.
+    pub(super) fn release_applied(&mut self) {
+        let image = self.image.borrow();
+        if image.members().all(|member| image.serves(member.node)) {
+            let kept_bytes = self.journal.entry_bytes_max() / FILE_PARTS;
+            self.journal.release(image.index().0, kept_bytes);
+        }
     }
 
     /// See [`close_journal`](crate::log::close_journal).

@@ -6,7 +6,7 @@ use std::path::Path;
 
 use streambus_broker_peers::testing::{catches, view};
 use streambus_broker_peers::testing::{network, on_a_host};
-use streambus_metadata::{Command, ConfigScope, Identity, NodeId};
+use streambus_metadata::{Command, ConfigScope, Identity, NodeId, Registration};
 use streambus_shards::spawn;
 
 use super::*;
@@ -62,22 +62,25 @@ async fn receive(quorum: &mut Quorum, message: Message) {
     quorum.carry_out().await.unwrap();
 }
 
-/// Another voter leads, and commits the first entry.
+/// Another voter leads, and commits the next entry.
 async fn commit(quorum: &mut Quorum, changes: &[Change]) {
+    let last = quorum.raft.raft.raft_log.last_index();
     let mut data = Vec::new();
     for change in changes {
         change.encode(&mut data);
     }
     let entry = Entry {
         term: 5,
-        index: 1,
+        index: last + 1,
         data: data.into(),
         ..Entry::default()
     };
     let append = Message {
         msg_type: MessageType::MsgAppend,
         from: 2,
-        commit: 1,
+        index: last,
+        log_term: quorum.raft.raft.raft_log.last_term(),
+        commit: last + 1,
         entries: vec![entry].into(),
         ..Message::default()
     };
@@ -176,6 +179,42 @@ fn a_voter_stores_an_entry_that_is_larger_than_its_log_files() {
         .await;
         let restarted = start().await;
         assert!(restarted.image.borrow().group_configs("g").is_some());
+    });
+}
+
+#[test]
+fn old_entries_stay_in_memory_only_for_a_member_that_is_out_of_service() {
+    on_a_host(async {
+        let mut quorum = start().await;
+        let in_memory = |quorum: &Quorum| {
+            let store = quorum.raft.store();
+            (1..20)
+                .filter(|index| store.entry(*index).is_some())
+                .count()
+        };
+        let fenced = |is_fenced| Change::NodeFenced {
+            node: NodeId(2),
+            is_fenced,
+        };
+        let registered = [0, 1, 2].map(|node| Change::NodeRegistered {
+            node: NodeId(node),
+            registration: Registration::default(),
+        });
+        commit(&mut quorum, &registered).await;
+        commit(&mut quorum, &[fenced(true)]).await;
+        // Each takes more than half of what may stay.
+        for number in 0..3 {
+            let configs = [("a".into(), "b".repeat(2_500))].into();
+            let group = number.to_string();
+            commit(&mut quorum, &[Change::GroupConfigsSet { group, configs }]).await;
+        }
+        assert_eq!(in_memory(&quorum), 5);
+        commit(&mut quorum, &[fenced(false)]).await;
+        assert_eq!(in_memory(&quorum), 2);
+        drop(quorum);
+        let mut restarted = start().await;
+        restarted.carry_out().await.unwrap();
+        assert_eq!(in_memory(&restarted), 6);
     });
 }
 
