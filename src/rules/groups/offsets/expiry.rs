@@ -145,7 +145,7 @@ impl Groups {
                 Task::Expire => expire(entry, turn),
                 Task::Topic(name, deleted) => {
                     if !deleted.is_empty() {
-                        forget(entry, (name, deleted), turn);
+                        forget(entry, name, deleted, turn);
                     }
                     entry.group.topics_changed(turn);
                 }
@@ -175,7 +175,7 @@ impl Groups {
 }
 
 /// Removes what a group has of the deleted topics that had this stored name.
-fn forget(entry: &mut Entry, (name, deleted): (&str, &[TopicId]), turn: &mut Turn<'_>) {
+fn forget(entry: &mut Entry, name: &str, deleted: &[TopicId], turn: &mut Turn<'_>) {
     if let Group::Share(group) = &mut entry.group {
         group.forget_deleted_topics(turn);
     }

@@ -243,7 +243,7 @@ fn a_change_of_a_topic_visits_only_the_groups_that_use_it() {
         stage.create_topic("awaited", 3, 1);
         stage.groups.topic_changed("awaited");
         assert_eq!(visited(&mut stage), ["group"]);
-        for (name, reader) in [("rare", "reader"), ("shop/rare", &of_tenant)] {
+        for (name, reader) in [("rare", "reader"), ("shop/rare", &*of_tenant)] {
             let records = stage.log.len();
             stage.groups.topic_deleted(name, TopicId([2; 16]));
             assert_eq!(visited(&mut stage), [reader]);

@@ -63,6 +63,8 @@ pub(super) fn check_compaction(log: &[LogEntry], topics: &dyn Topics) {
 fn stored(log: &[LogEntry], topics: &dyn Topics) -> Vec<String> {
     let groups = replay(log, GroupSettings::default());
     let lines = groups.by_id.into_iter().filter_map(|(id, mut entry)| {
+        // The first event takes this flag, which is no part of the stored state.
+        entry.group.take_new_topic();
         let members = match &mut entry.group {
             Group::Classic(group) => format!("{:?}", group.described(&id)),
             Group::Share(group) => format!("{group:?}"),
