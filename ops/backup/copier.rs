@@ -202,7 +202,8 @@ impl Copier {
 
     /// Why this batch cannot follow those that are copied.
     fn check(&mut self, batch: &BatchView<'_>, fetched: &Fetched) -> Option<Incident> {
-        let (last, found) = (self.saved.last_batch?, mark(batch));
+        let last = self.saved.last_batch?;
+        let found = mark(batch);
         if std::mem::take(&mut self.is_in_doubt) && found != last {
             if !self.rules.is_compacted {
                 return Some(Incident::Truncated);
@@ -274,7 +275,8 @@ impl Copier {
 
     /// Lets go of what the log no longer has. Earlier backups keep it.
     fn follow_log_start(&mut self, bounds: Bounds) {
-        let (from, until) = (self.saved.log_end, bounds.log_start);
+        let from = self.saved.log_end;
+        let until = bounds.log_start;
         if until < from {
             self.saved.log_start = until;
             self.saved.chunks.retain(|chunk| chunk.next_offset > until);

@@ -112,11 +112,13 @@ pub fn create(
     request: &CreateRequest,
     observer: &dyn Observer,
 ) -> Result<CreatedBackup, BackupError> {
-    let (mut notes, started_ms) = (Notes::new(observer), now_ms());
+    let mut notes = Notes::new(observer);
+    let started_ms = now_ms();
     // A wrong place should show before the cluster is read.
     repository.ids()?;
     crate::encryption::check(repository)?;
-    let (mut client, id) = (connect(connector)?, repository.new_id(started_ms)?);
+    let mut client = connect(connector)?;
+    let id = repository.new_id(started_ms)?;
     // Group offsets come before the ends of the logs, so that none lies beyond them.
     let mut survey = Survey::take(&mut client, connector, request, &mut notes)?;
     let manifest = Lease::during(repository, (&id, Holder::Backup), |lease| {
@@ -195,7 +197,8 @@ impl CreateRequest {
         if self.full {
             return None;
         }
-        let (mut chosen, mut other_cluster) = (None, None);
+        let mut chosen = None;
+        let mut other_cluster = None;
         for id in ids
             .iter()
             .rev()

@@ -147,7 +147,8 @@ mod tests {
 
     #[test]
     fn records_that_age_get_a_hold_or_a_refusal() {
-        let (running, over) = (format!("0,{}", 98 * DAY), format!("0,{}", 90 * DAY));
+        let running = format!("0,{}", 98 * DAY);
+        let over = format!("0,{}", 90 * DAY);
         let compact = ("cleanup.policy", "compact");
         for (has_holds, oldest, inherited, expected) in [
             (true, Some(99), &[][..], "100 to 105"),

@@ -78,7 +78,8 @@ impl LateCommits {
 
     fn abort_for(&self, batch: &BatchView<'_>) -> Option<Vec<u8>> {
         let (producer, marker) = commit_in(batch)?;
-        let (decision, (first, first_ms)) = (marker.decision?, *self.first.get(&producer)?);
+        let decision = marker.decision?;
+        let (first, first_ms) = *self.first.get(&producer)?;
         // Before a restore or a failover, another cluster may have used the id, with any decision.
         let is_late = decision == first || (decision > first && batch.max_timestamp() >= first_ms);
         is_late.then(|| {

@@ -106,10 +106,8 @@ impl<'r> Lease<'r> {
     }
 
     pub(crate) fn renew(&self) -> Result<(), BackupError> {
-        let (bytes, began_ms) = (
-            serde_json::to_vec(&self.state().file).expect("all keys are text"),
-            now_ms(),
-        );
+        let bytes = serde_json::to_vec(&self.state().file).expect("all keys are text");
+        let began_ms = now_ms();
         self.repository.put(&self.name, bytes)?;
         let has_lapsed = self.has_lapsed();
         let mut state = self.state();
@@ -156,7 +154,8 @@ impl<'r> Lease<'r> {
         after: &str,
         inventory: &Inventory,
     ) -> Result<Progress, BackupError> {
-        let (first, mut progress) = (format!("{LEASES}/{after}"), Progress::new());
+        let first = format!("{LEASES}/{after}");
+        let mut progress = Progress::new();
         let names = self.repository.files(LEASES)?.into_keys().rev();
         for name in names
             .filter(|name| *name > first && *name != self.name)

@@ -38,7 +38,8 @@ pub struct TopicSummary {
 /// # Errors
 /// [`BackupError::NoBackups`], or the store cannot be listed.
 pub fn list(repository: &Repository) -> Result<BackupList, BackupError> {
-    let (ids, mut list) = (repository.select(None)?, BackupList::default());
+    let ids = repository.select(None)?;
+    let mut list = BackupList::default();
     let read = workers::run(
         &ids,
         Parallelism::default(),

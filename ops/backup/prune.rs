@@ -144,8 +144,10 @@ impl PruneRequest {
         repository: &Repository,
         report: &mut PruneReport,
     ) -> Result<BTreeSet<String>, BackupError> {
-        let (ids, inventory) = (repository.ids()?, repository.inventory()?);
-        let (mut whole, mut needed) = (BTreeMap::new(), BTreeSet::new());
+        let ids = repository.ids()?;
+        let inventory = repository.inventory()?;
+        let mut whole = BTreeMap::new();
+        let mut needed = BTreeSet::new();
         let unreadable = |error| BackupError::Unprunable(Box::new(error));
         let summaries = ids
             .iter()

@@ -120,7 +120,8 @@ pub fn recover(
             "a new name needs exactly one topic".to_owned(),
         ));
     }
-    let (cluster, mut notes) = (catalog::cluster(store)?, Notes::new(observer));
+    let cluster = catalog::cluster(store)?;
+    let mut notes = Notes::new(observer);
     let stored = catalog::topics(store, &cluster, request, &mut notes)?;
     let mut topics: Vec<_> = stored
         .iter()
@@ -245,10 +246,8 @@ impl Recovery<'_> {
             }
         }
         client.wait_for_topic(name)?;
-        let (bytes_max, jobs) = (
-            client.mirror_bytes_max()?,
-            Vec::from_iter(&stored.manifests),
-        );
+        let bytes_max = client.mirror_bytes_max()?;
+        let jobs = Vec::from_iter(&stored.manifests);
         let sizes = stored.manifests.values().map(|it| it.head().live_bytes());
         let advance = self
             .observer

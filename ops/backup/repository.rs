@@ -99,7 +99,8 @@ impl Repository {
 
     /// The backup with this id, or else all. There is at least one.
     pub(crate) fn select(&self, id: Option<&str>) -> Result<Vec<String>, BackupError> {
-        let (mut ids, place) = (self.ids()?, &self.place);
+        let mut ids = self.ids()?;
+        let place = &self.place;
         if ids.is_empty() {
             return Err(BackupError::NoBackups(place.clone()));
         }
@@ -157,7 +158,8 @@ impl Repository {
     }
 
     pub(crate) fn files(&self, folder: &str) -> Result<BTreeMap<String, FileFacts>, BackupError> {
-        let (mut files, mut next) = (BTreeMap::new(), None);
+        let mut files = BTreeMap::new();
+        let mut next = None;
         loop {
             let page = self.wait("list", folder, self.store.list(folder, next))?;
             files.extend(page.files);

@@ -218,7 +218,8 @@ impl<'r> Restore<'r> {
     }
 
     fn count_of(&self, part: Part, contents: &Contents) -> usize {
-        let (tenants, chosen) = (contents.tenants.iter(), &self.request.topics);
+        let tenants = contents.tenants.iter();
+        let chosen = &self.request.topics;
         let is_chosen = |group: &&SavedGroup| {
             chosen.is_empty() || group.offsets.iter().any(|one| chosen.contains(&one.topic))
         };
@@ -253,9 +254,8 @@ impl<'r> Restore<'r> {
                 .map(|place| &targets[place])
         };
         for query in contents.queries.iter().filter(|_| self.has(Part::Queries)) {
-            let (name, topics) = (query.name.clone(), || {
-                query.sources.iter().chain(&query.outputs)
-            });
+            let name = query.name.clone();
+            let topics = || query.sources.iter().chain(&query.outputs);
             // An earlier run's query may have written to its sink, before its state was deleted.
             let has_new_output = query
                 .outputs
@@ -424,7 +424,8 @@ fn add_cluster_settings(
     notes: &mut Notes<'_>,
 ) -> Result<usize, ClientError> {
     let refused = |name: &str, refusal: Refusal| {
-        let (part, cause) = (Part::Settings, refusal.of(format!("{name} of the cluster")));
+        let part = Part::Settings;
+        let cause = refusal.of(format!("{name} of the cluster"));
         // Kafka has settings that mean nothing here.
         if changeable_broker(name).is_err() {
             notes.warn(Warning::SettingLeftOut(cause));

@@ -61,7 +61,8 @@ pub fn verify(
     request: &VerifyRequest,
     observer: &dyn Observer,
 ) -> Result<impl Iterator<Item = Result<Verdict, BackupError>>, BackupError> {
-    let (ids, mut findings) = (repository.select(request.id.as_deref())?, Findings::new());
+    let ids = repository.select(request.id.as_deref())?;
+    let mut findings = Findings::new();
     Ok(ids.into_iter().map(move |id| {
         let (damage, summary) = match repository.manifest(&id) {
             Err(error) if error.is_no_damage() => return Err(error),
@@ -131,7 +132,8 @@ impl VerifyRequest {
 
 /// Checks that a chunk has sound batches in order, with the offsets that the manifest names.
 pub(crate) fn check_batches(chunk: &Chunk, bytes: &[u8]) -> Result<(), String> {
-    let (mut next_offset, mut records) = (chunk.base_offset, 0);
+    let mut next_offset = chunk.base_offset;
+    let mut records = 0;
     for batch in Batches::new(bytes) {
         let batch = batch.and_then(|batch| batch.verify().map(|()| batch));
         let batch = batch.map_err(|error| format!("a batch is damaged: {error}"))?;

@@ -50,9 +50,12 @@ pub(crate) fn run<Job: Sync, State, Done: Send>(
     prepare: impl Fn() -> Result<State, BackupError> + Sync,
     work: impl Fn(&mut State, &Job, &Stop) -> Result<Done, BackupError> + Sync,
 ) -> Result<Vec<Done>, BackupError> {
-    let (next, stop, failure) = (AtomicUsize::new(0), Stop::default(), OnceLock::new());
+    let next = AtomicUsize::new(0);
+    let stop = Stop::default();
+    let failure = OnceLock::new();
     let take_jobs = || {
-        let (mut state, mut done) = (prepare()?, Vec::new());
+        let mut state = prepare()?;
+        let mut done = Vec::new();
         loop {
             stop.check()?;
             let index = next.fetch_add(1, Ordering::Relaxed);

@@ -30,7 +30,8 @@ fn embed(folder: &Path, prefix: &str, out: &Path, list: &mut String) -> io::Resu
         if entry.file_type()?.is_dir() && name != "node_modules" {
             embed(&entry.path(), &format!("{path}/"), out, list)?;
         } else if let Some(kind) = content_type(&name) {
-            let (bytes, mut crc) = (fs::read(entry.path())?, Crc::new());
+            let bytes = fs::read(entry.path())?;
+            let mut crc = Crc::new();
             crc.update(&bytes);
             let mut packed = GzEncoder::new(Vec::new(), Compression::best());
             packed.write_all(&bytes)?;

@@ -116,7 +116,9 @@ impl Bucket {
 
     /// A download that breaks goes on where it was, as long as each attempt brings bytes.
     pub(super) async fn get(&self, name: &str, range: Range<u64>) -> io::Result<Vec<u8>> {
-        let (path, mut bytes, mut version) = (self.path(name)?, Vec::new(), None);
+        let path = self.path(name)?;
+        let mut bytes = Vec::new();
+        let mut version = None;
         loop {
             let had = bytes.len();
             let options = GetOptions {
@@ -187,7 +189,8 @@ impl Bucket {
         let next = cursor.advance(keys, page.page_token)?;
         let files = page.result.objects.iter().map(|object| {
             let key = object.location.as_ref();
-            let (bytes, written_ms) = (object.size, object.last_modified.timestamp_millis());
+            let bytes = object.size;
+            let written_ms = object.last_modified.timestamp_millis();
             let name = key.strip_prefix(&self.prefix).unwrap_or(key);
             (name.to_owned(), FileFacts { bytes, written_ms })
         });

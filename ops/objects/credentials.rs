@@ -56,7 +56,8 @@ impl CredentialProvider for CredentialFile {
 
 fn read(path: &str, profile: &str) -> Result<AwsCredential, String> {
     let text = crate::read_text(path).map_err(|error| error.to_string())?;
-    let (mut values, mut is_chosen) = (BTreeMap::new(), false);
+    let mut values = BTreeMap::new();
+    let mut is_chosen = false;
     for line in text.lines().map(str::trim) {
         if let Some(section) = line.strip_prefix('[') {
             is_chosen = section.split(']').next().map(str::trim) == Some(profile);

@@ -53,7 +53,8 @@ impl Folder {
     }
 
     pub(super) fn get(&self, name: &str, range: &Range<u64>) -> io::Result<Vec<u8>> {
-        let (mut file, mut bytes) = (File::open(self.root.join(name))?, Vec::new());
+        let mut file = File::open(self.root.join(name))?;
+        let mut bytes = Vec::new();
         let length = file
             .metadata()?
             .len()
@@ -121,7 +122,8 @@ impl Folder {
                 Err(error) if error.kind() == ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
                 Ok(file) if file.is_file() && is_new => {
-                    let (bytes, written_ms) = (file.len(), file.mtime().saturating_mul(1_000));
+                    let bytes = file.len();
+                    let written_ms = file.mtime().saturating_mul(1_000);
                     page.files
                         .push((name.clone(), FileFacts { bytes, written_ms }));
                     page.next = (page.files.len() == PAGE_FILES_MAX).then_some(name);

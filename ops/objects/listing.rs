@@ -39,7 +39,8 @@ impl ListCursor {
 
     /// No key has a line break: the library refuses control characters in a path.
     pub(crate) fn encode(&self) -> String {
-        let (idle_pages, greatest_key) = (self.idle_pages, &self.greatest_key);
+        let idle_pages = self.idle_pages;
+        let greatest_key = &self.greatest_key;
         format!(
             "{idle_pages}\n{greatest_key}\n{}\n{}",
             self.last_key, self.token
@@ -107,7 +108,8 @@ mod tests {
             (&[("a", ""), ("a", "")], "after a, error"),
             (&[("a", "1"), ("a", "1")], "token 1, error"),
         ] {
-            let (mut cursor, mut steps) = (ListCursor::decode(None), Vec::new());
+            let mut cursor = ListCursor::decode(None);
+            let mut steps = Vec::new();
             for (keys, token) in answers {
                 let next = cursor.advance(keys.split_whitespace(), Some((*token).to_owned()));
                 steps.push(match next {

@@ -37,7 +37,8 @@ impl HttpConnector for RetryingConnector {
             .iter()
             .cloned()
             .fold(options.clone(), ClientOptions::with_root_certificate);
-        let (options, plain) = (options.with_timeout_disabled(), ReqwestConnector::default());
+        let options = options.with_timeout_disabled();
+        let plain = ReqwestConnector::default();
         Ok(HttpClient::new(RetryingService {
             uploads: plain.connect(&options)?,
             downloads: plain.connect(&options.with_read_timeout(SILENCE_MAX))?,
@@ -133,7 +134,8 @@ impl HttpService for RetryingService {
         Self: 'f,
     {
         Box::pin(async move {
-            let (mut first_failure, mut pause) = (None, PAUSES[0]);
+            let mut first_failure = None;
+            let mut pause = PAUSES[0];
             let mut stuck_listings = 0;
             loop {
                 let answer = self.attempt(request.clone(), &mut stuck_listings).await;

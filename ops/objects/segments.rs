@@ -85,7 +85,8 @@ pub(crate) fn unseal(
     }
     let id = key_of(&stored).ok_or_else(|| damaged("it is not encrypted, or is damaged"))?;
     let header = stored.get(..HEADER_BYTES).ok_or_else(changed)?.to_vec();
-    let (cipher, asked) = (cipher(keys.find(id)?, &header, name), stored_range(range));
+    let cipher = cipher(keys.find(id)?, &header, name);
+    let asked = stored_range(range);
     if stored.len().is_multiple_of(STORED_BYTES) && (stored.len() as u64) < asked.end - asked.start
     {
         return Err(changed());

@@ -60,7 +60,8 @@ fn an_unknown_url_is_refused_without_its_password() {
 
 #[tokio::test]
 async fn files_are_private_and_replaced_whole_and_read_in_any_range() {
-    let (home, mut roll) = (tempfile::tempdir().unwrap(), dice(1));
+    let home = tempfile::tempdir().unwrap();
+    let mut roll = dice(1);
     for digits in ["", "1"] {
         let store = opened(&home.path().join("new/place"), digits);
         for length in [3 * PLAIN_BYTES + 7, PLAIN_BYTES, PLAIN_BYTES - 1, 1, 0] {
@@ -124,9 +125,12 @@ async fn a_wrong_key_is_no_damage_and_an_older_one_still_reads() {
 
 #[test]
 fn any_change_of_an_encrypted_file_is_found() {
-    let (keys, plain, mut roll) = (ring("1"), vec![7; 2 * PLAIN_BYTES + 9], dice(2));
+    let keys = ring("1");
+    let plain = vec![7; 2 * PLAIN_BYTES + 9];
+    let mut roll = dice(2);
     let sealed = |name, salt| segments::seal(&keys, name, [salt; 24], &plain).unwrap();
-    let (good, rewritten) = (sealed("f", 0), sealed("f", 1));
+    let good = sealed("f", 0);
+    let rewritten = sealed("f", 1);
     let parts: Vec<_> = good.chunks(STORED_BYTES).collect();
     let mut changed = vec![
         plain.clone(),
@@ -161,11 +165,9 @@ fn an_encrypted_file_has_golden_bytes() {
 
 #[test]
 fn key_files_work_as_people_save_them_and_no_error_shows_a_key() {
-    let (file, hex, mut roll) = (
-        tempfile::NamedTempFile::new().unwrap(),
-        "a".repeat(64),
-        dice(3),
-    );
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let hex = "a".repeat(64);
+    let mut roll = dice(3);
     let base64 = STANDARD.encode([0xaa; 32]);
     for text in [
         format!("\u{feff}# new\r\n\r\n \"{}\" # May\r\n", hex.to_uppercase()),
@@ -176,7 +178,8 @@ fn key_files_work_as_people_save_them_and_no_error_shows_a_key() {
         assert_eq!(read.unwrap().newest(), ring("a").newest());
     }
     for _ in 0..200 {
-        let (mut text, at) = (hex.clone(), roll(63));
+        let mut text = hex.clone();
+        let at = roll(63);
         text.replace_range(
             at..=at + roll(2),
             ["", "é", "+", " ", "\n", "#", "\0"][roll(7)],

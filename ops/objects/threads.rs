@@ -53,7 +53,8 @@ impl StoreThreads {
         cores: usize,
         metrics: &Registry,
     ) -> Result<StoreThreads, ThreadRefused> {
-        let (service, mut executors) = (Service::new("tiering", metrics), Vec::new());
+        let service = Service::new("tiering", metrics);
+        let mut executors = Vec::new();
         for _ in 0..2 * cores.div_ceil(CORES_PER_THREAD).max(1) {
             let executor = service.executor("tiering", WORKERS_MAX)?;
             // On Linux this changes one thread, and the workers that it starts.

@@ -45,7 +45,8 @@ fn measure(
     mut commit: impl FnMut() -> Result<(), ClientError>,
 ) -> Result<usize, ClientError> {
     (0..WARM_UP).try_for_each(|_| commit())?;
-    let (began, mut times) = (now(), Vec::new());
+    let began = now();
+    let mut times = Vec::new();
     while began.elapsed() < MEASURED {
         let called = now();
         commit()?;
@@ -63,7 +64,8 @@ fn transactions(
     partition: &TopicPartition,
     records: usize,
 ) -> Result<(), ClientError> {
-    let (id, timeout) = (partition.to_string(), Duration::from_mins(1));
+    let id = partition.to_string();
+    let timeout = Duration::from_mins(1);
     let mut producer = client.transactional_producer(&id, timeout, ProducerConfig::default())?;
     let commits = measure(&format!("transactions of {records} x 100 B"), || {
         producer.begin()?;
@@ -79,7 +81,8 @@ fn transactions(
     });
     consumer.assign(partition.clone(), Start::Earliest);
     // The last marker is written after the response to its commit.
-    let (began, mut read) = (now(), 0);
+    let began = now();
+    let mut read = 0;
     while (read < commits * records || !consumer.at_end()) && began.elapsed() < timeout {
         consumer.poll(&mut |_, _, _| read += 1)?;
     }

@@ -98,7 +98,8 @@ async fn raw_writes(file: &File, bytes: usize, way: Way) -> f64 {
     // In memory that is not always the same, as a log's is not.
     let all = noisy(32 * bytes);
     let step = bytes as u64;
-    let (mut written, began) = (0, Instant::now());
+    let mut written = 0;
+    let began = Instant::now();
     let mut next = (0..32).cycle();
     while began.elapsed() < LASTING && written < ROUND_BYTES {
         let at = written % LOG_FILE_BYTES;
@@ -206,7 +207,9 @@ async fn commits(dir: &Path, sizes: &[usize], memory_is_new: bool) {
     }
     for bytes in sizes {
         let batch = batch(bytes - HEADER_BYTES_MAX);
-        let (mut pairs, mut all, mut count) = (Vec::new(), 0, 0);
+        let mut pairs = Vec::new();
+        let mut all = 0;
+        let mut count = 0;
         for _ in 0..COMMIT_ROUNDS {
             // The first after a flush meets what the file system still has to do for it.
             raw_writes(&file, *bytes, Way::Dsync).await;
@@ -242,7 +245,8 @@ async fn ways(dir: &Path) {
     let dsync = raw_file(&dir.join("dsync"), true).await;
     let plain = raw_file(&dir.join("plain"), false).await;
     for bytes in COMMITS {
-        let (mut then_sync, mut linked) = (Vec::new(), Vec::new());
+        let mut then_sync = Vec::new();
+        let mut linked = Vec::new();
         for _ in 0..ROUNDS {
             let first = raw_writes(&dsync, bytes, Way::Dsync).await;
             then_sync.push((first, raw_writes(&plain, bytes, Way::ThenSync).await));
@@ -261,7 +265,8 @@ async fn raw_reads(dir: &Path) -> f64 {
         direct: true,
         ..OpenOptions::default()
     };
-    let (mut read, began) = (0, Instant::now());
+    let mut read = 0;
+    let began = Instant::now();
     for name in streambus_shards::disk::list(dir).expect("the lane's files") {
         if !name.starts_with("table-") {
             continue;
@@ -277,7 +282,9 @@ async fn raw_reads(dir: &Path) -> f64 {
 }
 
 async fn lane_reads(lane: &Rc<Lane>, end: Offset) -> f64 {
-    let (mut read, mut from, began) = (0, Offset(0), Instant::now());
+    let mut read = 0;
+    let mut from = Offset(0);
+    let began = Instant::now();
     while from < end {
         let ReadPlan::Cold(cold) = lane.read(KEY, from, READ_BYTES, end).expect("a plan") else {
             // The rest is in memory.

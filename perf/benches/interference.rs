@@ -265,7 +265,8 @@ async fn with_keys(
 async fn cleaning(batch_bytes: usize) {
     let batches = Rc::new(keyed_batches(batch_bytes));
     let pause = Duration::from_millis((batch_bytes / KEYED_BYTES_PER_MS).max(1) as u64);
-    let (mut pairs, mut cleaned) = (Vec::new(), Vec::new());
+    let mut pairs = Vec::new();
+    let mut cleaned = Vec::new();
     for _ in 0..ROUNDS {
         let (without, stats) = with_keys(&batches, pause, false).await;
         assert_eq!(stats.cleanings, 0, "without compaction");

@@ -97,7 +97,8 @@ async fn measure(lane: &Lane) -> (u64, Duration) {
     }
     // What they were given is in tables after these.
     flush(lane, &batch, 20).await;
-    let (before, began) = (lane.stats().manifest_bytes, Instant::now());
+    let before = lane.stats().manifest_bytes;
+    let began = Instant::now();
     flush(lane, &batch, FLUSHES).await;
     let elapsed = began.elapsed();
     (lane.stats().manifest_bytes - before, elapsed)

@@ -24,7 +24,8 @@ fn main() {
     };
     let times = run_node(&plan, |context: CoreContext<usize, usize>| async move {
         let CoreContext { core, mesh, .. } = context;
-        let (server, ended) = (mesh.clone(), Rc::new(Notify::new()));
+        let server = mesh.clone();
+        let ended = Rc::new(Notify::new());
         let bell = Rc::clone(&ended);
         spawn(async move {
             let serve = server.serve(move |_, request| {

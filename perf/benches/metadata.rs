@@ -88,7 +88,9 @@ fn resident_mib() -> u64 {
 }
 
 fn main() {
-    let (mut image, empty_mib, began) = (three_nodes(), resident_mib(), Instant::now());
+    let mut image = three_nodes();
+    let empty_mib = resident_mib();
+    let began = Instant::now();
     for number in 0..TOPICS {
         let create = Command::CreateTopic {
             name: format!("topic-{number}"),
@@ -101,14 +103,16 @@ fn main() {
         };
         run(&mut image, &create);
     }
-    let (count, mib) = (image.partition_count(), resident_mib() - empty_mib);
+    let count = image.partition_count();
+    let mib = resident_mib() - empty_mib;
     println!(
         "{count} partitions are created: {:.2?}, {mib} MiB",
         began.elapsed()
     );
 
     let pieces: Vec<_> = snapshot::pieces(&image).collect();
-    let (mut loaded, began) = (Image::default(), Instant::now());
+    let mut loaded = Image::default();
+    let began = Instant::now();
     for piece in &pieces {
         loaded.restore(image.index(), piece).expect("a valid piece");
     }

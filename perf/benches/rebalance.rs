@@ -151,7 +151,8 @@ impl Group {
     /// Sends a member's heartbeat: it joins, or stays alive and acknowledges any new assignment.
     fn beat(&mut self, number: usize) {
         let member = &mut self.members[number];
-        let (id, epoch) = (member.id.clone(), member.epoch);
+        let id = member.id.clone();
+        let epoch = member.epoch;
         let owned = std::mem::take(&mut member.target);
         let names = if epoch == 0 { &*self.topics.0 } else { &[] };
         let names: Vec<String> = names.to_vec();

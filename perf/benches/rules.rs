@@ -38,7 +38,8 @@ fn append(partition: &mut Partition, batch: &BatchFacts) {
 fn admit_in_turn(criterion: &mut Criterion, name: &str, producers: i64, transactional: bool) {
     criterion.bench_function(&format!("admission/{name}_of_{producers}"), |bencher| {
         let mut partition = partition();
-        let (mut turn, mut sequence) = (0, 0_i32);
+        let mut turn = 0;
+        let mut sequence = 0_i32;
         bencher.iter(|| {
             let producer = ProducerBatch {
                 producer_id: ProducerId(turn),

@@ -36,7 +36,8 @@ async fn measure(cluster: &Cluster, style: WriteStyle, is_timed: bool) -> TrialR
         "conditions-{}",
         std::time::UNIX_EPOCH.elapsed()?.as_micros()
     );
-    let (config, mut new) = (ProducerConfig::default(), NewTopic::default());
+    let config = ProducerConfig::default();
+    let mut new = NewTopic::default();
     (new.name, new.partitions) = (topic.clone(), Some(1));
     let is_checked = matches!(style, WriteStyle::Conditional | WriteStyle::Claims);
     let mode = is_checked.then(|| (APPEND_CONDITIONS.to_owned(), "required".to_owned()));
@@ -44,7 +45,8 @@ async fn measure(cluster: &Cluster, style: WriteStyle, is_timed: bool) -> TrialR
     for (name, created) in cluster.client().create_topics(&[new], false).await? {
         created.map_err(|refusal| refusal.of(name))?;
     }
-    let (plain, record) = (cluster.producer(config), OutgoingRecord::to(&topic));
+    let plain = cluster.producer(config);
+    let record = OutgoingRecord::to(&topic);
     let record = record.partition(0).value(&VALUE);
     let limit = Duration::from_secs(30);
     let mut transactional = cluster
@@ -58,13 +60,15 @@ async fn measure(cluster: &Cluster, style: WriteStyle, is_timed: bool) -> TrialR
                 .await?,
         );
     }
-    let (all, mut times) = (Instant::now(), Vec::new());
+    let all = Instant::now();
+    let mut times = Vec::new();
     for number in 0..if is_timed {
         TIMED_RECORDS
     } else {
         BULK_RECORDS
     } {
-        let (began, offset) = (is_timed.then(Instant::now), Offset(number.into()));
+        let began = is_timed.then(Instant::now);
+        let offset = Offset(number.into());
         match style {
             WriteStyle::Idempotent | WriteStyle::Unchecked => {
                 let condition = (style == WriteStyle::Unchecked).then(|| Condition::next(offset));
@@ -129,8 +133,8 @@ async fn main() -> TrialResult<()> {
         let unit = if is_timed { "µs at p50" } else { "records/s" };
         for (style, own) in styles.iter().zip(&figures) {
             let ratios = own.iter().zip(&figures[0]).map(|(own, plain)| own / plain);
-            let ([_, median, _], [low, ratio, high]) =
-                (sorted(own.clone()), sorted(ratios.collect()));
+            let [_, median, _] = sorted(own.clone());
+            let [low, ratio, high] = sorted(ratios.collect());
             println!(
                 "{style:?}: {median:.0} {unit}, ratio {ratio:.2} (range {low:.2} to {high:.2})"
             );

@@ -104,8 +104,10 @@ fn compare(
             all.sort_by(f64::total_cmp);
             all
         };
-        let (ours, theirs) = (sorted(&|ours, _| ours), sorted(&|_, theirs| theirs));
-        let (ratios, middle) = (sorted(&|ours, theirs| ours / theirs), count / 2);
+        let ours = sorted(&|ours, _| ours);
+        let theirs = sorted(&|_, theirs| theirs);
+        let ratios = sorted(&|ours, theirs| ours / theirs);
+        let middle = count / 2;
         println!(
             "{name}: {:.0} to {:.0}, ratio {:.2} (range {:.2} to {:.2})",
             ours[middle],

@@ -33,7 +33,8 @@ async fn produce(address: &str, topic: &str) -> Outcome<()> {
 #[tokio::main(flavor = "current_thread")]
 async fn consume(address: &str, topic: &str) -> Outcome<usize> {
     let cluster = Cluster::connect(address).await?;
-    let (mut consumer, mut bytes) = (cluster.consumer(ConsumerOptions::of_topics(&[topic]))?, 0);
+    let mut consumer = cluster.consumer(ConsumerOptions::of_topics(&[topic]))?;
+    let mut bytes = 0;
     for _ in 0..RECORDS {
         bytes += consumer.recv().await?.value().map_or(0, <[u8]>::len);
     }
@@ -44,10 +45,8 @@ async fn consume(address: &str, topic: &str) -> Outcome<usize> {
 async fn echo(address: &str, topic: &str) -> Outcome<Vec<Duration>> {
     let cluster = Cluster::connect(address).await?;
     let producer = cluster.producer(ProducerConfig::default());
-    let (mut consumer, mut times) = (
-        cluster.consumer(ConsumerOptions::of_topics(&[topic]))?,
-        Vec::new(),
-    );
+    let mut consumer = cluster.consumer(ConsumerOptions::of_topics(&[topic]))?;
+    let mut times = Vec::new();
     for _ in 0..UNTIMED + TIMED {
         let began = Instant::now();
         producer

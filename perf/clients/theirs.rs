@@ -66,7 +66,8 @@ fn produce(address: &str, topic: &str) -> Outcome<()> {
 }
 
 fn consume(address: &str, topic: &str) -> Outcome<usize> {
-    let (consumer, mut bytes) = (consumer(address, topic, PARTITIONS)?, 0);
+    let consumer = consumer(address, topic, PARTITIONS)?;
+    let mut bytes = 0;
     for _ in 0..RECORDS {
         bytes += consumer.poll(WAIT).ok_or("no record came")??.payload_len();
     }
@@ -77,7 +78,8 @@ fn consume(address: &str, topic: &str) -> Outcome<usize> {
 /// length of the pause changes how fast the machine wakes up.
 #[tokio::main(flavor = "current_thread")]
 async fn echo(address: &str, topic: &str) -> Outcome<Vec<Duration>> {
-    let (producer, consumer) = (producer(address, "0")?, consumer(address, topic, 1)?);
+    let producer = producer(address, "0")?;
+    let consumer = consumer(address, topic, 1)?;
     let mut times = Vec::new();
     for _ in 0..UNTIMED + TIMED {
         let began = Instant::now();

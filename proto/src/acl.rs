@@ -360,7 +360,8 @@ impl Hosts {
     /// `None` for any other text. As in Kafka, such a host matches no client.
     pub fn parse(host: &str) -> Option<Hosts> {
         if host == WILDCARD {
-            let (network, mask) = (0, 0);
+            let network = 0;
+            let mask = 0;
             return Some(Hosts { network, mask });
         }
         let (address, bits) = match host.split_once('/') {

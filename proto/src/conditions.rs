@@ -84,7 +84,8 @@ impl Condition {
 
     fn new(name: &'static str, offset: Offset) -> Condition {
         // A sequencer does this for each record, and `write!` is slower.
-        let (mut text, mut start) = ([b'-'; TEXT_BYTES_MAX], TEXT_BYTES_MAX);
+        let mut text = [b'-'; TEXT_BYTES_MAX];
+        let mut start = TEXT_BYTES_MAX;
         let mut rest = offset.0.unsigned_abs();
         for digit in text.iter_mut().rev() {
             (*digit, rest, start) = (b'0' + (rest % 10) as u8, rest / 10, start - 1);

@@ -164,7 +164,8 @@ impl ShareProgress {
             let epoch = LeaderEpoch(take()?.try_into().ok()?);
             progress.epochs.push((epoch, Offset(take()?)));
         }
-        let (mut last, mut room) = (0_i64, UNFINISHED_MAX);
+        let mut last = 0_i64;
+        let mut room = UNFINISHED_MAX;
         for _ in 0..take()? {
             let start = last.checked_add(take()?)?;
             let length = take().filter(|length| (1..=room).contains(length))?;

@@ -38,7 +38,8 @@ fn checked(
     expected: u32,
     call: impl FnOnce(&Library, &mut u32, &mut Buffer<'_>) -> u32,
 ) -> Result<Vec<u8>, GssError> {
-    let (library, mut minor) = (library()?, 0);
+    let library = library()?;
+    let mut minor = 0;
     let (major, bytes) = filled(library, |output| call(library, &mut minor, output));
     if major == expected {
         return Ok(bytes);
@@ -130,8 +131,10 @@ impl Credential {
             pairs.as_ptr(),
         );
         let store = (!pairs.is_empty()).then_some(&store);
-        let (mut made, name) = (Credential(NONE), name.map_or(NONE, |name| name.0));
-        let (only, usage) = (OidSet(1, KERBEROS), usage as c_int);
+        let mut made = Credential(NONE);
+        let name = name.map_or(NONE, |name| name.0);
+        let only = OidSet(1, KERBEROS);
+        let usage = usage as c_int;
         // SAFETY: the name is live or null. The strings of the store outlive the call.
         checked(0, |it, minor, _| unsafe {
             it.gss_acquire_cred_from(minor, name, 0, &only, usage, store, &mut made.0, NONE, NONE)
@@ -151,8 +154,10 @@ impl Context {
         own: &Credential,
         token: &[u8],
     ) -> Result<(String, Vec<u8>), GssError> {
-        let (mut client, input) = (Name(NONE), Buffer::of(token));
-        let (context, name) = (&mut self.0, &mut client.0);
+        let mut client = Name(NONE);
+        let input = Buffer::of(token);
+        let context = &mut self.0;
+        let name = &mut client.0;
         // SAFETY: the credential is live, and the context is live or null.
         let proof = checked(0, |it, minor, out| unsafe {
             it.gss_accept_sec_context(
@@ -226,7 +231,8 @@ impl Context {
 
 /// Calls `work` with a live `krb5_context`.
 fn configured<T>(work: impl FnOnce(&Library, Opaque) -> T) -> Result<T, GssError> {
-    let (library, mut context) = (library()?, NONE);
+    let library = library()?;
+    let mut context = NONE;
     // SAFETY: the argument is a reference.
     if unsafe { library.krb5_init_context(&mut context) } != 0 {
         return Err(GssError::other(
@@ -261,7 +267,8 @@ pub fn default_realm() -> Result<Option<String>, GssError> {
 }
 
 pub(crate) fn destroy_cache(name: &str) -> Result<(), GssError> {
-    let (name, mut cache) = (c_string(name)?, NONE);
+    let name = c_string(name)?;
+    let mut cache = NONE;
     configured(|library, context| {
         // SAFETY: the context is live, and the name ends with a zero.
         if unsafe { library.krb5_cc_resolve(context, name.as_ptr(), &mut cache) } == 0 {

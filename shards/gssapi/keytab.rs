@@ -41,7 +41,8 @@ fn text(rest: &mut &[u8]) -> Option<String> {
 }
 
 fn principal(mut entry: &[u8]) -> Option<String> {
-    let (components, realm) = (count(&mut entry)?, text(&mut entry)?);
+    let components = count(&mut entry)?;
+    let realm = text(&mut entry)?;
     let components: Option<Vec<_>> = (0..components).map(|_| text(&mut entry)).collect();
     Some(format!("{}@{realm}", components?.join("/")))
 }

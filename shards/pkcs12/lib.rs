@@ -152,10 +152,8 @@ impl Conversion {
         };
         // SAFETY: both are live and have names. The key is checked for null.
         let has_signed = |issuer: *mut lc::X509, signed: *mut lc::X509| unsafe {
-            let (name, key) = (
-                lc::X509_get_subject_name(issuer),
-                lc::X509_get0_pubkey(issuer),
-            );
+            let name = lc::X509_get_subject_name(issuer);
+            let key = lc::X509_get0_pubkey(issuer);
             lc::X509_NAME_cmp(name, lc::X509_get_issuer_name(signed)) == 0
                 && !key.is_null()
                 && lc::X509_verify(signed, key) == 1
@@ -187,7 +185,8 @@ impl Conversion {
                 .flat_map(|line| [line, "\n"])
                 .collect(),
         });
-        let (pem, password) = (parts.collect::<String>(), CString::new(password).ok()?);
+        let pem = parts.collect::<String>();
+        let password = CString::new(password).ok()?;
         // SAFETY: the text outlives the reader, which is freed once. The password is only read.
         unsafe {
             let reader = lc::BIO_new_mem_buf(pem.as_ptr().cast(), pem.len().try_into().ok()?);
@@ -205,7 +204,8 @@ impl Conversion {
             data: store.as_ptr(),
             len: store.len(),
         };
-        let (key, stack) = (&raw mut self.key, self.certificates.cast());
+        let key = &raw mut self.key;
+        let stack = self.certificates.cast();
         // SAFETY: all arguments outlive the call. After a failure it leaves no key or certificate.
         succeeded(unsafe {
             lc::PKCS12_get_key_and_certs(key, stack, &raw mut input, password.as_ptr())
@@ -235,7 +235,8 @@ impl Conversion {
                 )
             })?;
         }
-        let (mut bytes, mut length) = (null(), 0);
+        let mut bytes = null();
+        let mut length = 0;
         // SAFETY: the buffer is live.
         succeeded(unsafe { lc::BIO_mem_contents(self.pem, &raw mut bytes, &raw mut length) })?;
         if length == 0 {
@@ -299,10 +300,8 @@ mod tests {
     #[test]
     fn an_encrypted_key_opens_with_its_password() {
         // The key of the sample, from `openssl pkcs12 -passout pass:second`.
-        let (text, plain) = (
-            include_str!("encrypted.pem"),
-            to_pem(STORE, "first", "it").unwrap(),
-        );
+        let text = include_str!("encrypted.pem");
+        let plain = to_pem(STORE, "first", "it").unwrap();
         let words = |pem: &[u8]| {
             String::from_utf8_lossy(pem)
                 .split_whitespace()

@@ -66,8 +66,11 @@ pub fn profile_cpu(
     };
     // SAFETY: this thread holds `RUNNING`.
     unsafe { take_all(|_| {}) };
-    let (mut walker, period_us) = (StackWalker::new(), 1_000_000 / hertz.clamp(1, 1_000));
-    let (mut counts, mut missed, mut over) = (BTreeMap::new(), 0, 0);
+    let mut walker = StackWalker::new();
+    let period_us = 1_000_000 / hertz.clamp(1, 1_000);
+    let mut counts = BTreeMap::new();
+    let mut missed = 0;
+    let mut over = 0;
     let began = Instant::now();
     set_timer(period_us)?;
     while goes_on(began.elapsed()) {

@@ -70,7 +70,8 @@ fn read_symbols() -> Option<Vec<Symbol>> {
     // SAFETY: the kernel refuses writes to the file of a running program.
     let mapped = unsafe { Mmap::map(&file) }.ok()?;
     let bytes: &'static [u8] = &Box::leak(Box::new(mapped))[..];
-    let (program, bias) = (object::File::parse(bytes).ok()?, unwind::program_bias()?);
+    let program = object::File::parse(bytes).ok()?;
+    let bias = unwind::program_bias()?;
     let mut all = Vec::new();
     for symbol in program.symbols() {
         if symbol.kind() == SymbolKind::Text && symbol.size() > 0 {

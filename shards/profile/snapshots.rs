@@ -125,7 +125,8 @@ fn copy_stack(snapshot: &mut Snapshot) {
         iov_base: snapshot.stack.as_mut_ptr().cast(),
         iov_len: snapshot.stack.len(),
     };
-    let (process, count) = (std::process::id().cast_signed(), PIECES as libc::c_ulong);
+    let process = std::process::id().cast_signed();
+    let count = PIECES as libc::c_ulong;
     // SAFETY: the kernel writes only to `copy`, and checks the addresses that it reads.
     let copied =
         unsafe { libc::process_vm_readv(process, &raw const copy, 1, pieces.as_ptr(), count, 0) };
@@ -151,7 +152,8 @@ pub(crate) fn set_timer(every_us: u32) -> io::Result<()> {
         it_interval: every,
         it_value: every,
     };
-    let (which, no_old) = (libc::ITIMER_PROF, std::ptr::null_mut::<libc::itimerval>());
+    let which = libc::ITIMER_PROF;
+    let no_old = std::ptr::null_mut::<libc::itimerval>();
     // SAFETY: the kernel only reads `timer`.
     match unsafe { libc::syscall(libc::SYS_setitimer, which, &raw const timer, no_old) } {
         0 => Ok(()),

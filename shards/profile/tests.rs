@@ -30,7 +30,8 @@ fn keeps_busy(stop: &AtomicBool, rounds: &AtomicU64) {
 #[test]
 fn a_cpu_profile_has_the_callers_of_a_thread_that_is_inside_the_allocators() {
     sample_heap();
-    let (stop, rounds) = (AtomicBool::new(false), AtomicU64::new(0));
+    let stop = AtomicBool::new(false);
+    let rounds = AtomicU64::new(0);
     let (profile, second) = thread::scope(|scope| {
         let busy = thread::Builder::new().name("busy".to_owned());
         busy.spawn_scoped(scope, || keeps_busy(&stop, &rounds))

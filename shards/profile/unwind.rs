@@ -94,7 +94,8 @@ impl Library {
             eh_frame_hdr: Some(header),
             ..ExplicitModuleSectionInfo::default()
         };
-        let (first, last) = (self.loaded.first()?, self.loaded.last()?);
+        let first = self.loaded.first()?;
+        let last = self.loaded.last()?;
         let mapped = self.bias.wrapping_add(first.start)..self.bias.wrapping_add(last.end);
         Some(Module::new(self.name, mapped, self.bias, sections))
     }
@@ -128,9 +129,11 @@ impl StackWalker {
 
     /// The calls of a snapshot, as far as they can be found.
     pub(crate) fn walk(&mut self, snapshot: &Snapshot) -> Stack {
-        let (registers, mut stack) = (snapshot.registers, Vec::new());
+        let registers = snapshot.registers;
+        let mut stack = Vec::new();
         let mut read = |address| snapshot.word(address).ok_or(());
-        let (first, cache) = (registers.instruction, &mut self.cache);
+        let first = registers.instruction;
+        let cache = &mut self.cache;
         let mut frames = (self.unwinder).iter_frames(first, native(registers), cache, &mut read);
         while stack.len() < FRAMES_MAX
             && let Ok(Some(frame)) = frames.next()

@@ -90,7 +90,8 @@ impl Drop for StallWatch {
 
 #[cold]
 fn remember(task: &'static str, took: Duration) {
-    let (task, ended_ms) = (task.trim_end_matches("::{{closure}}"), wall_ms());
+    let task = task.trim_end_matches("::{{closure}}");
+    let ended_ms = wall_ms();
     STALLS.with_borrow_mut(|stalls| {
         forget_old(stalls);
         stalls.push(Stall {

@@ -160,7 +160,8 @@ fn lock_as_reader(directory: &Path, refused: io::Error) -> Result<Option<DirLock
 /// Locks the open lock file of a directory. If it is already locked, the error names the holder.
 fn flock(file: &mut File, how: libc::c_int, directory: &Path) -> Result<(), LockError> {
     let path = directory.to_path_buf();
-    let (mut holder, mut known) = (String::new(), false);
+    let mut holder = String::new();
+    let mut known = false;
     for look in 0..EXIT_LOOKS_MAX {
         // SAFETY: plain call on an open descriptor.
         if unsafe { libc::flock(file.as_raw_fd(), how | libc::LOCK_NB) } == 0 {

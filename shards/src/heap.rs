@@ -103,7 +103,8 @@ mod tests {
 
     #[test]
     fn heaps_stay_long_only_if_large_blocks_come_from_them() {
-        let (mmap, trim) = (libc::M_MMAP_THRESHOLD, libc::M_TRIM_THRESHOLD);
+        let mmap = libc::M_MMAP_THRESHOLD;
+        let trim = libc::M_TRIM_THRESHOLD;
         // The first column is the highest threshold for mappings that the allocator accepts.
         for (highest, expected) in [
             (i32::MAX, vec![(mmap, NEVER), (trim, NEVER)]),

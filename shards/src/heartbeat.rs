@@ -198,7 +198,8 @@ pub(crate) fn start() {
 }
 
 fn beat() {
-    let (mut period, mut stepped) = (PERIOD, now());
+    let mut period = PERIOD;
+    let mut stepped = now();
     loop {
         let rests = REST.has_begun();
         if rests {

@@ -228,7 +228,8 @@ impl<Q: Send + 'static, R: Send + 'static> MeshSeed<Q, R> {
     /// Creates this core's end. Call this on the core itself.
     pub fn grow(self) -> Mesh<Q, R> {
         let own = usize::from(self.core.0);
-        let (own_wake, own_stopped) = (&self.wakes[own], &self.stopped[own]);
+        let own_wake = &self.wakes[own];
+        let own_stopped = &self.stopped[own];
         let shared = self.wakes.iter().zip(&self.stopped);
         let peers = self.ends.into_iter().zip(shared).enumerate();
         let peers = peers.map(|(core, (end, (wake, stopped)))| {
@@ -336,7 +337,8 @@ impl<Q: Send + 'static, R: Send + 'static> Mesh<Q, R> {
     where
         F: Future<Output = R> + Unpin + 'static,
     {
-        let (mut more, mut came) = (false, false);
+        let mut more = false;
+        let mut came = false;
         let senders = &self.inner.own_wake;
         for peer in senders
             .take()
@@ -387,7 +389,8 @@ impl<Q: Send + 'static, R: Send + 'static> Mesh<Q, R> {
         if let Poll::Ready(answer) = begun {
             return self.answer(peer, ticket, answer);
         }
-        let (mesh, core) = (self.clone(), peer.core());
+        let mesh = self.clone();
+        let core = peer.core();
         peer.expect(ticket);
         // The real executor runs the task up to its first wait before this returns, so it may
         // already have answered.

@@ -88,10 +88,8 @@ where
     F: Future<Output = T> + 'static,
 {
     heartbeat::start();
-    let (cpus, backend) = (
-        data_cpus().unwrap_or_else(online_cpus),
-        chosen_backend().backend,
-    );
+    let cpus = data_cpus().unwrap_or_else(online_cpus);
+    let backend = chosen_backend().backend;
     let (started, all_started) = mpsc::channel();
     let mut threads = Vec::new();
     for (core, seed) in mesh_seeds::<Q, R>(plan.cores).into_iter().enumerate() {
@@ -100,7 +98,9 @@ where
             Some(cpu) if plan.pin && own_cpus => (Placement::Fixed(*cpu), plan.spin),
             _ => (Placement::Unbound, Duration::ZERO),
         };
-        let (body, cores, started) = (body.clone(), plan.cores, started.clone());
+        let body = body.clone();
+        let cores = plan.cores;
+        let started = started.clone();
         let (go, may_go) = mpsc::channel();
         let thread = thread::Builder::new()
             .name(format!("core-{core}"))
@@ -115,7 +115,8 @@ where
                 }
                 Ok(Some(executor.run(spin, async move {
                     let mesh = seed.grow();
-                    let (core, end) = (mesh.core(), mesh.clone());
+                    let core = mesh.core();
+                    let end = mesh.clone();
                     let result = body(CoreContext { core, cores, mesh }).await;
                     // Tasks that are still there hold the mesh, but will never run again.
                     end.stop();

@@ -56,7 +56,8 @@ pub async fn off_core<T: Send + 'static>(
         return Ok(job());
     }
     let busy = || io::Error::new(io::ErrorKind::ResourceBusy, "too many logins at once");
-    let (waker, (sender, result)) = (Arc::new(AtomicWaker::new()), sync_channel(1));
+    let waker = Arc::new(AtomicWaker::new());
+    let (sender, result) = sync_channel(1);
     let waiting = Arc::downgrade(&waker);
     let job = move || {
         if waiting.strong_count() > 0

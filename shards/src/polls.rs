@@ -103,7 +103,8 @@ mod tests {
     #[test]
     fn real_work_counts() {
         // Proves that both clocks of this kernel advance with work.
-        let (began, work) = (Clocks::read(), Duration::from_millis(60));
+        let began = Clocks::read();
+        let work = Duration::from_millis(60);
         while Clocks::read().since(began) < work || thread_tick_time() == began.ticked {
             let charged = thread_cpu_time().saturating_sub(began.charged);
             assert!(charged < work * 10, "{charged:?} of work do not count");

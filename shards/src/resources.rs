@@ -61,7 +61,8 @@ fn quota(group: &Path, read: ReadFile<'_>) -> Option<u64> {
     let version_1 = || Some(file("cpu.cfs_quota_us")? + " " + &file("cpu.cfs_period_us")?);
     let text = file("cpu.max").or_else(version_1)?;
     let mut numbers = text.split_whitespace().map(|word| word.parse::<u64>().ok());
-    let (quota_us, period_us) = (numbers.next()??, numbers.next()??);
+    let quota_us = numbers.next()??;
+    let period_us = numbers.next()??;
     quota_us.checked_mul(1_000)?.checked_div(period_us)
 }
 
@@ -107,13 +108,15 @@ fn groups(controller: &str, read: ReadFile<'_>) -> Vec<PathBuf> {
 fn mount<'a>(line: &'a str, controller: Option<&str>) -> Option<(&'a str, PathBuf)> {
     let (place, kind) = line.split_once(" - ")?;
     let mut kind = kind.split(' ');
-    let (file_system, options) = (kind.next()?, kind.nth(1)?);
+    let file_system = kind.next()?;
+    let options = kind.nth(1)?;
     let matches = match controller {
         None => file_system == "cgroup2",
         Some(controller) => file_system == "cgroup" && lists(options, controller),
     };
     let mut place = place.split(' ').skip(3);
-    let (root, place) = (place.next()?, place.next()?);
+    let root = place.next()?;
+    let place = place.next()?;
     matches.then(|| (root, PathBuf::from(place)))
 }
 

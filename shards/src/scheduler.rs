@@ -215,7 +215,8 @@ impl Scheduler {
     ) -> T {
         let (key, waker) = self.reserve();
         self.tasks.borrow_mut().insert(key, 0, None);
-        let (mut future, mut value) = (pin!(future), None);
+        let mut future = pin!(future);
+        let mut value = None;
         loop {
             self.run_slice(&mut || {
                 let polled = future.as_mut().poll(&mut Context::from_waker(&waker));

@@ -70,7 +70,8 @@ impl CallFilter {
     /// Adds a rule for a call whose first argument has this `value` in the bits of `mask`. `(0, 0)`
     /// matches every argument.
     pub fn add(&mut self, call: u32, (mask, value): (u32, u32), action: CallAction) {
-        let (load, unless_equal) = (BPF_LD | BPF_W | BPF_ABS, BPF_JMP | BPF_JEQ | BPF_K);
+        let load = BPF_LD | BPF_W | BPF_ABS;
+        let unless_equal = BPF_JMP | BPF_JEQ | BPF_K;
         self.rules.extend([
             instruction(load, NUMBER_AT, 0),
             instruction(unless_equal, call, 4),

@@ -372,7 +372,8 @@ mod tests {
 
     #[test]
     fn looking_stops_when_it_does_not_pay_and_begins_again_when_it_would() {
-        let (limit, mut payoff) = (Duration::from_micros(200), Payoff::new());
+        let limit = Duration::from_micros(200);
+        let mut payoff = Payoff::new();
         for (load, waits_us, pays) in [
             ("rare requests", &[5_000][..], false),
             ("one request after the other", &[250, 60], true),

@@ -12,7 +12,8 @@ const KEPT_WAITERS_MAX: usize = 4;
 
 /// Waits for the first of two futures, and drops the other.
 pub async fn either(one: impl Future<Output = ()>, other: impl Future<Output = ()>) {
-    let (mut one, mut other) = (pin!(one), pin!(other));
+    let mut one = pin!(one);
+    let mut other = pin!(other);
     poll_fn(|cx| {
         let done = one.as_mut().poll(cx).is_ready() || other.as_mut().poll(cx).is_ready();
         if done { Poll::Ready(()) } else { Poll::Pending }
@@ -319,7 +320,9 @@ mod tests {
         // leaving the line lets the next go.
         let line = Rc::new(Line::default());
         assert!(line.is_empty());
-        let (first, second, third) = (line.join(), line.join(), line.join());
+        let first = line.join();
+        let second = line.join();
+        let third = line.join();
         assert!(!poll(pin!(third.first())) && !poll(pin!(second.first())));
         assert!(poll(pin!(first.first())));
         drop(second);

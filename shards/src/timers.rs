@@ -224,7 +224,8 @@ mod tests {
                 .map(|ms| {
                     let fired = Rc::clone(&fired);
                     spawn(async move {
-                        let (begun, duration) = (now(), Duration::from_millis(ms));
+                        let begun = now();
+                        let duration = Duration::from_millis(ms);
                         let mut timer = CoreTimer::new(duration);
                         (&mut timer).await;
                         assert!(begun.elapsed() >= duration);

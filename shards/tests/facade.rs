@@ -107,7 +107,8 @@ fn cores_flood_each_other_without_deadlock() {
             let mut tasks = Vec::new();
             for other in (0..cores).filter(|other| *other != usize::from(core.0)) {
                 for request in 0..2_000_u64 {
-                    let (mesh, sum) = (mesh.clone(), Rc::clone(&sum));
+                    let mesh = mesh.clone();
+                    let sum = Rc::clone(&sum);
                     let to = CoreId(u16::try_from(other).unwrap());
                     tasks.push(spawn(async move {
                         let reply = mesh.call(to, Traffic::Work, request).await.unwrap();

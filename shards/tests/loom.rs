@@ -189,8 +189,10 @@ fn who_waits_for_room_is_always_woken() {
     // push hears of the next pop, as `Mesh::serve` does on both sides.
     check(3, || {
         let (mut producer, mut consumer) = ring(1);
-        let (room, mail) = (AtomicWaker::new(), AtomicWaker::new());
-        let (made, sent) = (Arc::clone(&room), Arc::clone(&mail));
+        let room = AtomicWaker::new();
+        let mail = AtomicWaker::new();
+        let made = Arc::clone(&room);
+        let sent = Arc::clone(&mail);
         let sending = thread::spawn(move || {
             for value in 0..3_u32 {
                 let mut unsent = Some(value);
@@ -275,9 +277,12 @@ fn draining_before_registering_loses_a_message() {
 fn requests_and_replies_cross() {
     // Proves a call as the mesh makes it: two rings, two bells, both sides waiting for each other.
     check(2, || {
-        let ((mut ask, mut asked), (mut reply, mut replies)) = (ring(2), ring(2));
-        let (own, other) = (AtomicWaker::new(), AtomicWaker::new());
-        let (back, served) = (Arc::clone(&own), Arc::clone(&other));
+        let (mut ask, mut asked) = ring(2);
+        let (mut reply, mut replies) = ring(2);
+        let own = AtomicWaker::new();
+        let other = AtomicWaker::new();
+        let back = Arc::clone(&own);
+        let served = Arc::clone(&other);
         let serving = thread::spawn(move || {
             for _ in 0..2 {
                 let request: u32 = next(&mut asked, &served);

@@ -135,7 +135,8 @@ fn a_core_that_is_held_between_its_wake_up_and_its_first_task_goes_on() {
     let before = unsafe { libc::signal(libc::SIGUSR1, hold as *const () as libc::sighandler_t) };
     assert_ne!(before, libc::SIG_ERR);
     let exchange = Arc::new(Exchange::default());
-    let (other, (ended, has_ended)) = (Arc::clone(&exchange), mpsc::channel());
+    let other = Arc::clone(&exchange);
+    let (ended, has_ended) = mpsc::channel();
     thread::spawn(move || {
         let plan = NodePlan {
             cores: 1,
@@ -151,7 +152,8 @@ fn a_core_that_is_held_between_its_wake_up_and_its_first_task_goes_on() {
         assert!(began.elapsed() < PATIENCE, "the core starts");
         thread::yield_now();
     }
-    let (mut held, mut longest) = (0, Duration::ZERO);
+    let mut held = 0;
+    let mut longest = Duration::ZERO;
     let mut round = 0;
     while held < HELD_AT_LEAST {
         assert!(

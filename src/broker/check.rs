@@ -398,7 +398,8 @@ mod tests {
             memory_bytes: 1 << 30,
             memory_is_limited: true,
         };
-        let (ok, warn) = (Verdict::Ok, Verdict::Warn);
+        let ok = Verdict::Ok;
+        let warn = Verdict::Warn;
         for (cores, expected) in [(0, [ok, ok]), (3, [warn, ok]), (5, [warn, warn])] {
             let mut node = Config::default().node;
             node.cores = cores;

@@ -215,7 +215,8 @@ pub fn run(
     end_without_cores(Arc::clone(&health), drain_timeout)?;
     let registry = metrics::registry(&config);
     let (guard, audit) = secure(&config, &registry)?;
-    let (security, counts) = (Arc::clone(&guard.security), registry.clone());
+    let security = Arc::clone(&guard.security);
+    let counts = registry.clone();
     on_hangup(move || counts.count_reload_failures(security.reload()));
     let mut listeners = take_listeners(&config, cores)?;
     let in_process = listeners.open_in_process(&config, cores);

@@ -76,7 +76,8 @@ fn imported(path: &str, chosen: &[String]) -> Result<String, String> {
     let bytes =
         streambus_auth::files::read(expanded.as_ref()).map_err(|error| error.to_string())?;
     // Kafka reads ISO 8859-1 also if the bytes look like UTF-8, and names of users must stay.
-    let (path, text) = (path.to_owned(), streambus_settings::java::latin1(&bytes));
+    let path = path.to_owned();
+    let text = streambus_settings::java::latin1(&bytes);
     let directories = Directories {
         chosen,
         is_on_parents_disk,

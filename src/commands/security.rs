@@ -171,10 +171,8 @@ impl Folder {
         let read = |name| {
             files::read(&self.0.join(name)).map(|it| String::from_utf8_lossy(&it).into_owned())
         };
-        let (certificate, key) = (
-            read("ca.pem").map_err(|error| error.to_string())?,
-            read("ca.key"),
-        );
+        let certificate = read("ca.pem").map_err(|error| error.to_string())?;
+        let key = read("ca.key");
         let key = key.map_err(|reason| format!("{reason}; put it back while this command runs"))?;
         let opened = Authority::open(&PemPair { certificate, key });
         opened
@@ -186,8 +184,10 @@ impl SecurityCommand {
     pub(crate) fn run(&self) -> Result<(), String> {
         match &self.verb {
             SecurityVerb::Init(init) => {
-                let (folder, program) = (Folder(init.write()?), program());
-                let (hosts, path) = (folder.hosts(), |name: &str| quoted(&folder.0.join(name)));
+                let folder = Folder(init.write()?);
+                let program = program();
+                let hosts = folder.hosts();
+                let path = |name: &str| quoted(&folder.0.join(name));
                 let start = match hosts.first().filter(|_| hosts.len() > 1) {
                     Some(host) => {
                         let file = path(&format!("{}.toml", node_file(host)));
@@ -207,7 +207,8 @@ impl SecurityCommand {
                         "the name {name:?} is refused: use letters, digits, dots, - and _"
                     ));
                 }
-                let (folder, file) = (Folder::at(dir)?, format!("client-{name}"));
+                let folder = Folder::at(dir)?;
+                let file = format!("client-{name}");
                 let pair = folder.authority()?.client(name, *days);
                 folder.save(&file, &pair.map_err(|error| error.to_string())?)?;
                 eprintln!("its user is CN={name}");
@@ -258,7 +259,8 @@ impl Init {
 
     /// Writes the files that are missing. Returns their directory.
     pub(super) fn write(&self) -> Result<PathBuf, String> {
-        let (given, folder) = (self.hosts()?, Folder::at(&self.dir)?);
+        let given = self.hosts()?;
+        let folder = Folder::at(&self.dir)?;
         let mut hosts = given.clone();
         hosts.extend(
             folder
@@ -313,7 +315,8 @@ impl Init {
 
     /// The settings of a node. Without `cluster`, it is alone.
     fn settings(&self, host: &str, cluster: &[String]) -> String {
-        let (file, port) = (node_file(host), self.port);
+        let file = node_file(host);
+        let port = self.port;
         let own = format!("tls_cert_file = \"{file}.pem\"\ntls_key_file = \"{file}.key\"\n");
         let listens = match host.parse::<IpAddr>() {
             Ok(address) if address.is_loopback() => host,

@@ -92,7 +92,8 @@ impl StartCommand {
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
         loaded.log_warnings();
-        let (flags, file) = (self.flags()?, self.config.clone());
+        let flags = self.flags()?;
+        let file = self.config.clone();
         super::reload::on_hangup(&loaded, move || flags.clone().read(file.as_deref()));
         let plan = CorePlan::here(&config);
         let has_console = config.admin.console != ConsoleMode::Off;
@@ -152,7 +153,8 @@ fn start_services(
 ) -> Result<Services, String> {
     let settings = &loaded.config;
     let store = super::tiering::start(settings, &node.registry)?;
-    let (debug, admin_address) = (start_debug(loaded, &node)?, node.admin_address);
+    let debug = start_debug(loaded, &node)?;
+    let admin_address = node.admin_address;
     let config = OpsConfig { admin_address };
     let gate = streambus_api::Gate::new(settings, node.in_process.clone());
     let schemas = streambus_registry::Registry::start(

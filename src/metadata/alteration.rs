@@ -205,7 +205,8 @@ fn edited(
 }
 
 fn changed_list(current: &str, items: &str, op: ConfigOp) -> String {
-    let (mut list, items) = (list_items(current), list_items(items));
+    let mut list = list_items(current);
+    let items = list_items(items);
     if op == ConfigOp::Append {
         let mut seen: BTreeSet<&str> = list.iter().copied().collect();
         list.extend(items.into_iter().filter(|item| seen.insert(item)));

@@ -399,7 +399,8 @@ fn manual_places(
         }
         let replicas = plans::on_distinct_nodes(image, &mut placement, &replicas, &[]);
         let replicas = replicas.iter().enumerate().map(|(rank, one)| {
-            let (node, named) = (one.node, one.lanes.first());
+            let node = one.node;
+            let named = one.lanes.first();
             let named = named.map(|lane| placement::lane_of_core(image, node, *lane));
             let lane = named.unwrap_or_else(|| placement.lane(node, rank));
             image

@@ -117,7 +117,8 @@ impl Image {
 
     /// Whether the controller would give a partition another leader.
     pub fn has_better_leader(&self, key: PartitionKey) -> bool {
-        let (topic, place) = (self.topic_by_id(key.topic), self.place(key));
+        let topic = self.topic_by_id(key.topic);
+        let place = self.place(key);
         let both = topic.zip(place);
         both.is_some_and(|(topic, place)| better_leader(self, topic, (key, place)).is_some())
     }
@@ -140,13 +141,11 @@ pub(super) fn balance(
     let mut changes = Vec::new();
     for (topic, index, place) in places::within(image, range) {
         let settings = || image.resolve_topic(&file.layers(image), topic);
-        let (id, key) = (
-            topic.id,
-            PartitionKey {
-                topic: topic.id,
-                index,
-            },
-        );
+        let id = topic.id;
+        let key = PartitionKey {
+            topic: topic.id,
+            index,
+        };
         if let Some(better) = better_leader(image, topic, (key, place)) {
             // A new leader would find the longer log here, and hand back. So the present one
             // ends its election and gives up its slack first, if it can.

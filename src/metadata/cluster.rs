@@ -355,7 +355,8 @@ pub(super) fn set_fenced(
     if is_fenced {
         changes.extend(
             places::within(image, range).filter_map(|(topic, index, place)| {
-                let (id, place) = (topic.id, place.without(node, image)?);
+                let id = topic.id;
+                let place = place.without(node, image)?;
                 Some(Change::PartitionChanged { id, index, place })
             }),
         );
@@ -401,7 +402,8 @@ pub(super) fn change_in_sync(
                 } else {
                     place.touched()
                 };
-                let (id, index) = (wanted.topic, wanted.index);
+                let id = wanted.topic;
+                let index = wanted.index;
                 return may_ask.then(|| vec![Change::PartitionChanged { id, index, place }]);
             }
             let mut named = BTreeSet::new();

@@ -162,7 +162,8 @@ mod tests {
     #[test]
     fn another_value_of_the_cluster_clears_the_eligible_replicas() {
         // Each row: the topic's settings, the cluster's new ones, and whether node 1 stays.
-        let (two, other) = ((IN_SYNC_MIN, "2"), ("log.retention.ms", "5"));
+        let two = (IN_SYNC_MIN, "2");
+        let other = ("log.retention.ms", "5");
         for (own, new, stays) in [
             (&[][..], &[(IN_SYNC_MIN, "1")][..], false),
             (&[], &[(IN_SYNC_MIN, "3")], false),

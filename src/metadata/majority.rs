@@ -166,12 +166,15 @@ impl Decide for SetSlack {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let change = |wanted: &SlackChange| {
-            let (place, replicas) = (image.place(wanted.key)?, wanted.replicas);
+            let place = image.place(wanted.key)?;
+            let replicas = wanted.replicas;
             let is_sound = place.leader == self.leader
                 && place.leader_epoch == wanted.leader_epoch
                 && place.partition_epoch == wanted.partition_epoch
                 && usize::from(replicas) < place.in_sync.len();
-            let (id, index, mut place) = (wanted.key.topic, wanted.key.index, place.touched());
+            let id = wanted.key.topic;
+            let index = wanted.key.index;
+            let mut place = place.touched();
             place.eligible_leaders.clear();
             place.slack = (replicas > 0).then_some(PlacedSlack {
                 replicas,

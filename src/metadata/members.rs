@@ -47,7 +47,8 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         address,
         advertised,
     } = joining;
-    let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
+    let mut voters = image.voters().to_vec();
+    let mut observers = image.observers().to_vec();
     let lists = |voters, observers| {
         vec![
             Change::VotersSet { voters },
@@ -155,7 +156,8 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
         ));
     }
     let changed = places::all(image).filter_map(|(topic, index, place)| {
-        let (id, place) = (topic.id, without(place)?);
+        let id = topic.id;
+        let place = without(place)?;
         Some(Change::PartitionChanged { id, index, place })
     });
     Ok(changed.collect())
@@ -163,7 +165,8 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
 
 /// Gives an observer a vote.
 pub(super) fn promote(image: &Image, raft_id: u64) -> Result<Vec<Change>, Refusal> {
-    let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
+    let mut voters = image.voters().to_vec();
+    let mut observers = image.observers().to_vec();
     let at = observers
         .iter()
         .position(|member| member.raft_id == raft_id);
@@ -186,7 +189,8 @@ pub(super) fn set_vote(
     is_wanted: bool,
 ) -> Result<Vec<Change>, Refusal> {
     let refused = |code, what| Err(Refusal::new(code, format!("node {} {what}", node.0)));
-    let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
+    let mut voters = image.voters().to_vec();
+    let mut observers = image.observers().to_vec();
     let seat = voters.iter().position(|member| member.node == node);
     let observer = observers.iter().find(|member| member.node == node);
     let scope = ConfigScope::Node(node);
@@ -300,7 +304,8 @@ fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
             ),
         );
     }
-    let (mut voters, mut observers) = (image.voters().to_vec(), image.observers().to_vec());
+    let mut voters = image.voters().to_vec();
+    let mut observers = image.observers().to_vec();
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
     check_majority(image, &voters, node)?;
@@ -333,7 +338,8 @@ pub fn replace_voter(image: &Image, node: NodeId) -> Option<crate::Command> {
 /// The next step that moves a vote out of a rack whose loss would stop the cluster. The
 /// `controller` keeps its own.
 pub fn spread_votes(image: &Image, controller: NodeId) -> Option<crate::Command> {
-    let (voters, in_rack) = (image.voters(), |node| votes_in_rack(image, node, None));
+    let voters = image.voters();
+    let in_rack = |node| votes_in_rack(image, node, None);
     let nodes = || voters.iter().map(|voter| voter.node);
     let node = nodes()
         .filter(|node| *node != controller)
@@ -366,7 +372,8 @@ fn best_observer(image: &Image, dead: Option<NodeId>) -> Option<&Member> {
 
 /// The voters in the rack of a node. A node without a rack shares none.
 fn votes_in_rack(image: &Image, node: NodeId, without: Option<NodeId>) -> usize {
-    let (voters, rack) = (image.voters().iter(), image.rack(node));
+    let voters = image.voters().iter();
+    let rack = image.rack(node);
     let others = voters.filter(|voter| rack.is_some() && Some(voter.node) != without);
     others.filter(|it| image.rack(it.node) == rack).count()
 }

@@ -34,7 +34,9 @@ impl Delta {
         };
         let (of_partitions, of_nodes): (Vec<_>, Vec<_>) =
             self.changes.into_iter().partition(is_of_partition);
-        let (mut pieces, mut piece, mut used) = (Vec::new(), earlier_start(&of_nodes), 0);
+        let mut pieces = Vec::new();
+        let mut piece = earlier_start(&of_nodes);
+        let mut used = 0;
         for change in of_partitions {
             if used >= bytes_max && !matches!(change, Change::Record(_)) {
                 pieces.push(std::mem::take(&mut piece));

@@ -94,7 +94,8 @@ impl Placement<'_> {
     /// Chooses among all registered nodes.
     pub(super) fn new(image: &Image) -> Placement<'_> {
         let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
-        let (mut lanes, mut absent) = (BTreeMap::new(), Vec::new());
+        let mut lanes = BTreeMap::new();
+        let mut absent = Vec::new();
         let best = image
             .nodes()
             .map(|(node, _)| image.node_fitness(node))

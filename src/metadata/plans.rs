@@ -34,7 +34,8 @@ pub(super) fn check(image: &Image, destinations: &[Destination]) -> Result<(), R
     }
     let mut named: BTreeMap<NodeId, usize> = BTreeMap::new();
     for Destination { node, lanes } in destinations {
-        let (number, brokers) = (node.0, brokers_of(image, *node));
+        let number = node.0;
+        let brokers = brokers_of(image, *node);
         let times = named.entry(*node).or_default();
         *times += 1;
         if brokers == 0 {

@@ -89,7 +89,8 @@ mod tests {
             (vec![in_rack(2, "b")], false),
             (vec![in_rack(2, "c")], true),
         ];
-        let (mut image, mut before) = (Image::default(), None);
+        let mut image = Image::default();
+        let mut before = None;
         for (step, (changes, has_changed)) in table.into_iter().enumerate() {
             image.absorb(&Delta {
                 after: image.index(),

@@ -169,7 +169,8 @@ pub(super) fn start(
         },
     };
     let lane_of = |destination: &Destination| {
-        let (node, present) = (destination.node, place.lane_on(destination.node));
+        let node = destination.node;
+        let present = place.lane_on(destination.node);
         let lane = present.map_or_else(|| free_lane(image, destination), Ok)?;
         Ok(Replica { node, lane })
     };
@@ -216,7 +217,8 @@ pub(super) fn free_lane(image: &Image, destination: &Destination) -> Result<u16,
 
 /// Cancels a reassignment: the partition stays where it was before.
 pub(super) fn cancel(image: &Image, id: TopicId, index: i32) -> Result<Vec<Change>, Refusal> {
-    let (key, place) = (PartitionKey { topic: id, index }, find(image, id, index)?);
+    let key = PartitionKey { topic: id, index };
+    let place = find(image, id, index)?;
     let mut changes = match image.reassignment(id, index) {
         Some(reassignment) => taken_back(image, (id, index), place, reassignment)?,
         None if image.core_moves(key).next().is_some() => Vec::new(),
@@ -465,7 +467,8 @@ pub(super) fn elect_former(
     place: &PartitionPlace,
     former: Replica,
 ) -> Vec<Change> {
-    let (id, index) = (key.topic, key.index);
+    let id = key.topic;
+    let index = key.index;
     // No replica counts as complete any more, not even the one on the winner's node.
     let mut elected = place.offline(former.node);
     elected.in_sync.push(former.node);

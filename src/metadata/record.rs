@@ -437,7 +437,8 @@ fn node_fenced(body: &mut Bytes<'_>) -> Option<Change> {
 
 impl Bytes<'_> {
     pub(super) fn scope(&mut self) -> Option<ConfigScope> {
-        let (kind, node) = (self.u8()?, self.node()?);
+        let kind = self.u8()?;
+        let node = self.node()?;
         match kind {
             SCOPE_CLUSTER => Some(ConfigScope::Cluster),
             SCOPE_NODE => Some(ConfigScope::Node(node)),

@@ -92,7 +92,8 @@ mod tests {
     fn a_topic_without_settings_survives_the_loss_of_a_node() {
         // Each row: the nodes, the file, the factor that the client names, the topic's settings,
         // and the replicas and `min.insync.replicas` of the topic.
-        let (factor, least) = (DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN);
+        let factor = DEFAULT_REPLICATION_FACTOR;
+        let least = IN_SYNC_MIN;
         for (nodes, file, asked, own, expected) in [
             (1, None, -1, None, (1, 1)),
             (2, None, -1, None, (2, 1)),

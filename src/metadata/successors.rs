@@ -76,7 +76,8 @@ mod tests {
             replication_factor: 3,
         };
         cluster.create(layout, &[]).unwrap();
-        let (mut image, node) = (cluster.0.clone(), NodeId(0));
+        let mut image = cluster.0.clone();
+        let node = NodeId(0);
         let command = Command::SetFenced {
             node,
             broker_epoch: image.registration(node).unwrap().broker_epoch,

@@ -56,7 +56,8 @@ fn on(brokers: &[u16]) -> ManualPartition {
 impl TestCluster {
     /// A cluster of this version whose node 0 has these settings in its file.
     pub(crate) fn new(version: u8, nodes: u16, settings: &[(&str, &str)]) -> TestCluster {
-        let (cluster_id, node) = ("test".to_owned(), NodeId(0));
+        let cluster_id = "test".to_owned();
+        let node = NodeId(0);
         let file = NodeFile {
             node,
             settings: Arc::new(map(settings)),
@@ -153,7 +154,8 @@ impl TestCluster {
                 in_sync: place.replicas.iter().map(|one| (one.node, 0)).collect(),
                 hands_over: false,
             };
-            let (leader, changes) = (place.leader, vec![change]);
+            let leader = place.leader;
+            let changes = vec![change];
             self.decide(&Command::ChangeInSync { leader, changes })
                 .unwrap();
         }

@@ -104,7 +104,8 @@ mod tests {
         });
         let mut changes = registered.to_vec();
         changes.extend(rates.iter().map(|(scope, name, rate)| {
-            let (scope, configs) = (*scope, one(name, rate));
+            let scope = *scope;
+            let configs = one(name, rate);
             Change::BrokerConfigsSet { scope, configs }
         }));
         changes.push(Change::TopicCreated {

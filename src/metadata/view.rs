@@ -166,7 +166,8 @@ impl NodeView {
     /// has a `min.insync.replicas` for the cluster: if nobody set one, it is that of the file.
     pub fn shown_settings(&self, node: NodeId) -> ShownSettings {
         let of = |scope| self.broker_configs(scope).cloned().unwrap_or_default();
-        let (mut node, mut cluster) = (of(ConfigScope::Node(node)), of(ConfigScope::Cluster));
+        let mut node = of(ConfigScope::Node(node));
+        let mut cluster = of(ConfigScope::Cluster);
         if eligible::value_in(&node) < eligible::value_in(&cluster) {
             node.remove(IN_SYNC_MIN);
         }

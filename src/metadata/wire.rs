@@ -184,7 +184,6 @@ impl Command {
     }
 
     /// Decodes a command. `None` if the bytes are not one.
-    #[expect(clippy::too_many_lines, reason = "one arm for each command")]
     pub fn take(bytes: &mut Bytes<'_>) -> Option<Command> {
         Some(match bytes.u8()? {
             CREATE_TOPIC => Command::CreateTopic {
@@ -705,7 +704,8 @@ mod tests {
             command.encode(&mut out);
             out
         });
-        let (image, mut file) = (cluster(), file());
+        let image = cluster();
+        let mut file = file();
         file.limits = Limits {
             topics_max: 9,
             partitions_max: 99,
@@ -728,8 +728,10 @@ mod tests {
             (&[3], b"\x02\0\0\0\x05\0\x06\0\x01\x03\0"),
             (&[3, 4], b"\x02\0\0\0\x05\0\x06\0\x02\x03\0\x04\0"),
         ] {
-            let (replicas, lanes) = (vec![NodeId(5), NodeId(6)], lanes.to_vec());
-            let (manual, mut out) = (ManualPartition { replicas, lanes }, Vec::new());
+            let replicas = vec![NodeId(5), NodeId(6)];
+            let lanes = lanes.to_vec();
+            let manual = ManualPartition { replicas, lanes };
+            let mut out = Vec::new();
             put_manual(&mut out, &manual);
             assert_eq!(out, golden);
             assert_eq!(Bytes(golden).manual(), Some(manual));

@@ -272,7 +272,8 @@ impl AclIndex {
                 grant.permission == permission && grant.applies(operation, who.address)
             }
         };
-        let (allows, denies) = (says(Permission::Allow), says(Permission::Deny));
+        let allows = says(Permission::Allow);
+        let denies = says(Permission::Deny);
         let all = self.about(who.user, kind);
         let is_open = |prefix: &str| !all.clone().any(|acls| acls.above(prefix).any(denies));
         is_open("")

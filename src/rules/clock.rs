@@ -97,7 +97,8 @@ mod tests {
             (1, -YEAR, -YEAR, -YEAR),
             (10, 0, 10 - YEAR, 0),
         ];
-        let (mut now, mut true_ms) = (Duration::ZERO, 50 * YEAR * 1_000);
+        let mut now = Duration::ZERO;
+        let mut true_ms = 50 * YEAR * 1_000;
         let mut guard = ClockGuard::new(now, true_ms);
         for (step, (passed, wall, early, late)) in table.into_iter().enumerate() {
             now += Duration::from_secs(passed);

@@ -111,7 +111,8 @@ impl<N: Copy + Ord> Links<N> {
     pub fn outliers(&self) -> Vec<Outlier<N>> {
         let working = || self.links.iter().filter(|(_, link)| !link.is_broken);
         let excess = |own: Option<Duration>, best: Option<Duration>| {
-            let (own, best) = (own?, best?);
+            let own = own?;
+            let best = best?;
             let excess = own.saturating_sub(best);
             (excess >= EXCESS_MIN && own / TIMES_MIN >= best).then_some(excess)
         };
@@ -152,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_link_breaks_soon_and_mends_late() {
-        let (down, up) = ("-".repeat(7), "+".repeat(20));
+        let down = "-".repeat(7);
+        let up = "+".repeat(20);
         for (answers, is_broken) in [
             ("------".to_owned(), false),
             ("-----+-----+-----".to_owned(), false),
@@ -190,7 +192,8 @@ mod tests {
             (60, [u64::MAX, 1, 1, 1, 1], &[]),
         ];
         for (pings, times, expected) in table {
-            let (mut links, times) = (Links::default(), times.map(ms));
+            let mut links = Links::default();
+            let times = times.map(ms);
             for _ in 0..pings {
                 links.ping(&[1, 2], times[0]);
                 links.answered(1, times[1], times[3]);

@@ -226,7 +226,8 @@ impl Pull {
 
     /// What to ask next.
     pub fn step(&self) -> PullStep {
-        let (current, end) = (self.current, self.position.end);
+        let current = self.current;
+        let end = self.position.end;
         match (self.phase, self.position.epoch) {
             (PullPhase::Locate, _) => PullStep::Locate,
             (PullPhase::Compare, Some(last)) => PullStep::Compare { current, last },
@@ -335,8 +336,10 @@ impl Pull {
         if self.position.epoch.is_none() {
             (self.is_late, self.whole_ms) = (false, now_ms);
         }
-        let (mut after, mut new) = (self.position, 0..0);
-        let (mut reached_ms, mut last) = (self.reached_ms, self.last);
+        let mut after = self.position;
+        let mut new = 0..0;
+        let mut reached_ms = self.reached_ms;
+        let mut last = self.last;
         for batch in Batches::new(records) {
             let batch = match batch {
                 Ok(batch) => batch,

@@ -113,7 +113,8 @@ mod tests {
     fn a_disk_is_slow_beside_others_and_for_a_while() {
         // Each row: for how many seconds a node and two others report, their syncs in milliseconds,
         // and the last verdict.
-        let (mut disks, mut now) = (SlowDisks::default(), Duration::ZERO);
+        let mut disks = SlowDisks::default();
+        let mut now = Duration::ZERO;
         let table = [
             (10, 200, 1, None),
             (70, 500, 50, None),

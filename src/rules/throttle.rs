@@ -118,7 +118,8 @@ mod tests {
     #[test]
     fn each_follower_has_a_rate_of_its_own() {
         // Also proves that bytes which wait for one rate cost nothing of the other.
-        let (own, both) = ([None, Some(1_000)], [Some(1_000), Some(1_000)]);
+        let own = [None, Some(1_000)];
+        let both = [Some(1_000), Some(1_000)];
         run(&[
             (1, 50, own, 0, None),
             (1, 50, both, 0, Some(50)),

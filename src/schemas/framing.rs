@@ -71,7 +71,8 @@ impl<'a> Framed<'a> {
     /// The message indexes, and the data. No indexes mean the first message.
     #[inline]
     pub(crate) fn parts(&self, format: Format) -> Result<(Vec<i32>, &'a [u8]), DataError> {
-        let (mut rest, mut indexes) = (self.rest, Vec::new());
+        let mut rest = self.rest;
+        let mut indexes = Vec::new();
         if format == Format::Protobuf && !(rest.is_empty() && self.apart.is_some()) {
             let mut take = || {
                 let number = varint::take_signed(&mut rest).ok();

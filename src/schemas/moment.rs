@@ -166,7 +166,8 @@ impl Moment {
     }
 
     fn civil(self) -> Option<DateTime> {
-        let (seconds, nanos) = (self.nanos / SECOND, self.nanos % SECOND);
+        let seconds = self.nanos / SECOND;
+        let nanos = self.nanos % SECOND;
         EPOCH
             .checked_add(SignedDuration::new(
                 seconds.try_into().ok()?,

@@ -40,7 +40,9 @@ pub fn dependencies<E: From<SchemaError>>(
     references: &[Reference],
     mut fetch: impl FnMut(&Reference) -> Result<(String, Vec<Reference>), E>,
 ) -> Result<Vec<Dependency>, E> {
-    let (mut found, mut seen, mut bytes) = (Vec::new(), HashSet::new(), 0);
+    let mut found = Vec::new();
+    let mut seen = HashSet::new();
+    let mut bytes = 0;
     let mut open = vec![(None, Vec::from(references).into_iter())];
     while let Some((_, rest)) = open.last_mut() {
         let Some(reference) = rest.next() else {

@@ -151,7 +151,8 @@ impl RegistryIds {
                 (None, None) => continue,
                 _ => return false,
             };
-            let (own, theirs) = (references(&pair.0.0, own), references(&pair.1.0, theirs));
+            let own = references(&pair.0.0, own);
+            let theirs = references(&pair.1.0, theirs);
             let names = own.iter().map(|it| &it.name);
             if !names.eq(theirs.iter().map(|it| &it.name)) {
                 return false;

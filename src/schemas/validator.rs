@@ -175,7 +175,8 @@ impl BatchValidator for BatchCheck {
     fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), RegistryUnavailable>>>> {
         Box::pin(async move {
             let wanted = std::mem::take(&mut self.state.borrow_mut().wanted);
-            let (cache, context) = (&self.cache, &self.topic.context);
+            let cache = &self.cache;
+            let context = &self.topic.context;
             for (id, fresh) in wanted {
                 let deletions = cache.refresh();
                 let found = cache.catalog.find(context, id, fresh).await?.map(Rc::new);
@@ -229,7 +230,8 @@ impl BatchCheck {
             Framed::split(data, header.and_then(|header| header.value)).map_err(|why| {
                 RecordVerdict::Invalid(format!("the {} names no schema: {why}", part.name()))
             })?;
-        let (id, mut work) = (framed.id, 1 + record.headers.len());
+        let id = framed.id;
+        let mut work = 1 + record.headers.len();
         let mut state = self.state.borrow_mut();
         let approved = match &mut state.approved[part as usize] {
             Some(approved) if approved.covers(&framed) => approved,
@@ -252,7 +254,8 @@ impl BatchCheck {
         }
         // Refuses a message that is too large before it is copied.
         Budget::of_message(body.len()).map_err(invalid)?;
-        let (schema, body) = (schema.clone(), body.to_vec());
+        let schema = schema.clone();
+        let body = body.to_vec();
         Ok(RecordVerdict::Slow(Box::new(move || {
             schema
                 .validate(&message, &body)
@@ -268,7 +271,8 @@ impl BatchCheck {
         strategy: NameStrategy,
         framed: &Framed<'_>,
     ) -> Result<Approved, RecordVerdict> {
-        let (id, topic) = (framed.id, &self.topic.topic);
+        let id = framed.id;
+        let topic = &self.topic.topic;
         let invalid = |why: &str| {
             RecordVerdict::Invalid(format!("the {} names schema {id}, {why}", part.name()))
         };
@@ -290,7 +294,8 @@ impl BatchCheck {
         let found = answer
             .found
             .ok_or_else(|| invalid("which is not registered"))?;
-        let (mut subject, mut message) = (format!("{topic}-{}", part.name()), None);
+        let mut subject = format!("{topic}-{}", part.name());
+        let mut message = None;
         if strategy != NameStrategy::Topic {
             let schema = parsed(&found, id)?;
             let indexes = framed

@@ -29,7 +29,8 @@ pub fn check(config: &Config) -> Result<(), SecurityError> {
         &TlsFiles::of_admin(&config.admin),
         config.admin.tls_client_auth,
     )?;
-    let (cluster, security) = (&config.cluster, &config.security);
+    let cluster = &config.cluster;
+    let security = &config.security;
     let has_tls = cluster.tls_cert_file.is_some();
     needs(
         ("cluster.tls_cert_file", has_tls),
@@ -70,10 +71,8 @@ pub fn check(config: &Config) -> Result<(), SecurityError> {
 
 fn check_tokens(config: &Config) -> Result<(), SecurityError> {
     let security = &config.security;
-    let (url, file) = (
-        security.oauth_jwks_url.is_some(),
-        security.oauth_jwks_file.is_some(),
-    );
+    let url = security.oauth_jwks_url.is_some();
+    let file = security.oauth_jwks_file.is_some();
     if url && file {
         return Err(SecurityError::Refused(
             "security.oauth_jwks_url and security.oauth_jwks_file exclude each other; remove one"

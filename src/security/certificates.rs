@@ -236,7 +236,8 @@ impl ServerTls {
         ciphers: &Ciphers,
     ) -> Result<Option<Arc<ServerTls>>, SecurityError> {
         let section = files.section.clone();
-        let (setting, own) = (format!("{section}.tls_cert_file"), ciphers.clone());
+        let setting = format!("{section}.tls_cert_file");
+        let own = ciphers.clone();
         let loaded = files.watch(clients, ciphers, move |new| {
             let tried = own.try_serving(Arc::clone(&new.identity));
             tried.map_err(|error| {
@@ -329,7 +330,8 @@ impl NodeTls {
             ciphers: ciphers.clone(),
             trusts_itself: AtomicBool::new(false),
         });
-        let (files, later) = (TlsFiles::of_cluster(config), Arc::clone(&trial));
+        let files = TlsFiles::of_cluster(config);
+        let later = Arc::clone(&trial);
         let Some(loaded) = files.watch(ClientAuth::Required, ciphers, move |new| later.run(new))?
         else {
             return Ok(None);
@@ -340,7 +342,8 @@ impl NodeTls {
 
     /// Refuses settings with which any client of `server` could pose as a node.
     pub(crate) fn check_apart_from(&self, server: &ServerTls) -> Result<(), SecurityError> {
-        let (own, other) = (self.loaded.get(), server.loaded.get());
+        let own = self.loaded.get();
+        let other = server.loaded.get();
         if self.subjects.is_none() && own.authorities.overlap(&other.authorities) {
             return Err(SecurityError::Refused(format!(
                 "cluster.tls_ca_file and {}.tls_ca_file share an authority, so any client could act as a node; set cluster.tls_node_subjects, for instance to {:?}",

@@ -73,7 +73,8 @@ pub(crate) fn challenge(
         }
         (Some(hmac), Some(_)) => {
             return Step::Slow(Box::new(move || {
-                let (salt, rounds) = (first.user.clone().into_bytes(), *ITERATIONS.start());
+                let salt = first.user.clone().into_bytes();
+                let rounds = *ITERATIONS.start();
                 let salted = hash.salted(STANDARD.encode(hmac).as_bytes(), &salt, rounds);
                 let credential = Credential::of_salted(hash, &salted, salt, rounds);
                 let (challenge, reply) = first.challenge(credential, &random_text());

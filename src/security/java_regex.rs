@@ -74,7 +74,10 @@ fn escape<'a>(text: &'a str, out: &mut String) -> Option<&'a str> {
 
 /// The same pattern for the library, or what in it is not supported.
 fn translated(pattern: &str) -> Result<String, &'static str> {
-    let (mut out, mut rest, mut classes, mut repeats) = (String::new(), pattern, 0_usize, false);
+    let mut out = String::new();
+    let mut rest = pattern;
+    let mut classes = 0_usize;
+    let mut repeats = false;
     while let Some(letter) = rest.chars().next() {
         rest = &rest[letter.len_utf8()..];
         let follows_repeat =
@@ -171,7 +174,9 @@ fn group_at<'a>(text: &'a str, pattern: &Regex) -> Option<(usize, &'a str)> {
 
 impl Substitution {
     pub(crate) fn new(from: &str, to: &str, is_global: bool) -> Result<Substitution, String> {
-        let (pattern, mut parts, mut rest) = (compiled(&for_library(from)?, from)?, Vec::new(), to);
+        let pattern = compiled(&for_library(from)?, from)?;
+        let mut parts = Vec::new();
+        let mut rest = to;
         let wrong = || {
             format!(
                 "{to:?} has a $ that names no group of {from:?}, or ends in a backslash; write $1, ${{name}} or \\$"
@@ -211,7 +216,9 @@ impl Substitution {
 
     /// Unlike the library, Java also replaces an empty match right after another match.
     pub(crate) fn apply(&self, name: &str) -> String {
-        let (mut result, mut copied, mut from) = (String::new(), 0, Some(0));
+        let mut result = String::new();
+        let mut copied = 0;
+        let mut from = Some(0);
         while let Some(groups) = from.and_then(|from| self.pattern.captures_at(name, from)) {
             let found = groups.get(0).expect("that is the whole match");
             result.push_str(&name[copied..found.start()]);

@@ -57,7 +57,8 @@ impl Kerberos {
         let rules = NameRules::parse(&security.kerberos_principal_rules)
             .map_err(|reason| SecurityError::of("security.kerberos_principal_rules", reason))?;
         let Some(path) = &security.kerberos_keytab_file else {
-            let (setting, needed) = ("GSSAPI".to_owned(), KEYTAB.to_owned());
+            let setting = "GSSAPI".to_owned();
+            let needed = KEYTAB.to_owned();
             return Err(SecurityError::Missing { setting, needed });
         };
         let file = NamedFile {
@@ -83,7 +84,8 @@ impl Kerberos {
 
     /// Why logins will probably fail. DNS and aliases at the KDC can still make them work.
     pub(crate) fn risks(&self, config: &Config) -> Vec<Risk> {
-        let (keytab, mut risks) = (self.keytab.get(), Vec::new());
+        let keytab = self.keytab.get();
+        let mut risks = Vec::new();
         for (name, listener) in config.listeners.iter().filter(|(_, it)| offers_it(it)) {
             let host = listener.advertised_host.as_ref().unwrap_or(&listener.host);
             let has_host = |principal: &String| {

@@ -50,7 +50,8 @@ impl PrincipalRules {
 
     /// Reads rules such as `RULE:^CN=(.*?),.*$/$1/L,DEFAULT`.
     pub(crate) fn parse(text: &str) -> Result<PrincipalRules, String> {
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() {
             let wrong = format!(
                 "{rest:?} is no rule; write DEFAULT or RULE:pattern/replacement/ with L, U or nothing after it"
@@ -141,7 +142,8 @@ mod tests {
         let parts = [
             "RULE:", "DEFAULT", "/", "\\", ",", "ü", "(.*)", "$1", "$", "L", " ",
         ];
-        let (mut state, mut accepted) = (7_u64, 0);
+        let mut state = 7_u64;
+        let mut accepted = 0;
         for _ in 0..3_000 {
             let mut part = |_| {
                 state = state

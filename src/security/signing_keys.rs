@@ -181,7 +181,8 @@ impl SigningKeys {
             return Ok(());
         };
         remote.refresh(registry);
-        let (remote, registry) = (Arc::downgrade(remote), registry.clone());
+        let remote = Arc::downgrade(remote);
+        let registry = registry.clone();
         let builder = thread::Builder::new().name("signing-keys".to_owned());
         let started = builder.spawn(move || keep_refreshing(&remote, &registry));
         started

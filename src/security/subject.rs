@@ -48,14 +48,15 @@ pub(crate) fn of(der: &[u8]) -> Option<String> {
 }
 
 fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
-    let (id, bytes) = (attribute.oid.to_string(), attribute.value.value());
+    let id = attribute.oid.to_string();
+    let bytes = attribute.value.value();
     let keyword = KEYWORDS.iter().find(|(known, _)| *known == id);
     let text = match attribute.value.tag() {
         Tag::Utf8String | Tag::PrintableString | Tag::Ia5String => {
             str::from_utf8(bytes).ok().map(str::to_owned)
         }
         Tag::TeletexString => Some(bytes.iter().copied().map(char::from).collect()),
-        Tag::BmpString if bytes.len() % 2 == 0 => {
+        Tag::BmpString if bytes.len().is_multiple_of(2) => {
             let units = bytes.as_chunks().0.iter().copied().map(u16::from_be_bytes);
             char::decode_utf16(units).map(Result::ok).collect()
         }

@@ -119,7 +119,6 @@ fn accept(security: &NodeSecurity) -> Connection {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn wrong_settings_and_files_are_named_with_the_remedy() {
     let folder = Folder::new();
     folder.write("locked.key", "-----BEGIN ENCRYPTED PRIVATE KEY-----\n");
@@ -248,7 +247,8 @@ fn unsafe_combinations_are_named() {
 #[test]
 fn a_remedy_offers_only_settings_that_change_something() {
     let folder = Folder::new();
-    let (acls, public) = ("security.authorize=true", "cluster.address=10.0.0.1:9");
+    let acls = "security.authorize=true";
+    let public = "cluster.address=10.0.0.1:9";
     let words = |settings: &str| {
         let risks = advice::risks(&folder.config(settings)).into_iter();
         let lines = risks.map(|risk| format!("{}; {}", risk.found, risk.remedy));
@@ -294,7 +294,8 @@ fn unsafe_settings_are_refused_unless_allowed() {
     set_mode("", 0o700);
     let public = "cluster.address=10.0.0.1:9";
     let proxied = "cluster.address=localhost:9 cluster.listen_address=0.0.0.0:9";
-    let (acls, logins) = ("security.authorize=true", "main.sasl=SCRAM-SHA-256");
+    let acls = "security.authorize=true";
+    let logins = "main.sasl=SCRAM-SHA-256";
     let for_nodes = [
         "cluster.trust_network=true",
         "cluster.secret_file=s",
@@ -460,7 +461,8 @@ fn files_are_read_again_and_a_bad_one_keeps_the_old() {
         warned: BTreeMap::new(),
     };
     let first = security.expiries();
-    let (certificate, key) = (folder.node(3).certificate, folder.node(3).key);
+    let certificate = folder.node(3).certificate;
+    let key = folder.node(3).key;
     swap("2", &PemPair { certificate, key });
     folder.write("password", "");
     assert_eq!([security.reload(), security.reload()], [2, 0]);

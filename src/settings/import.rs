@@ -388,7 +388,8 @@ impl Importer {
 /// # Errors
 /// If Java would refuse it.
 pub fn import(text: &str, directories: Directories<'_>) -> Result<ImportedSettings, JavaError> {
-    let (all, mut importer) = (properties(text), Importer::default());
+    let all = properties(text);
+    let mut importer = Importer::default();
     for one in &all {
         importer
             .given

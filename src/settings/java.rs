@@ -55,7 +55,9 @@ pub fn latin1(bytes: &[u8]) -> String {
 /// The entries of a file of properties, in order. Of two with one key, the last counts.
 pub fn properties(text: &str) -> Vec<Property> {
     let text = text.replace("\r\n", "\n");
-    let (mut all, mut entry, mut first) = (Vec::new(), String::new(), 0);
+    let mut all = Vec::new();
+    let mut entry = String::new();
+    let mut first = 0;
     // The last, empty line ends an entry that the file leaves open.
     for (number, line) in (1..).zip(text.split(['\n', '\r']).chain([""])) {
         let line = line.trim_start_matches(BLANKS);
@@ -95,7 +97,8 @@ fn property(line: usize, entry: &str) -> Property {
 }
 
 fn unescaped(text: &str) -> Option<String> {
-    let (mut letters, mut units) = (text.chars(), Vec::new());
+    let mut letters = text.chars();
+    let mut units = Vec::new();
     while let Some(letter) = letters.next() {
         let letter = match (letter == '\\').then(|| letters.next()).flatten() {
             Some('n') => '\n',
@@ -225,7 +228,8 @@ impl Iterator for JaasTokens<'_> {
 /// # Errors
 /// What is wrong.
 pub fn jaas_logins(text: &str) -> Result<Vec<JaasLogin>, JavaError> {
-    let (mut tokens, mut logins) = (JaasTokens(text.chars().peekable()), Vec::new());
+    let mut tokens = JaasTokens(text.chars().peekable());
+    let mut logins = Vec::new();
     while let Some(first) = tokens.next() {
         logins.push(tokens.login(first)?);
     }
@@ -237,7 +241,8 @@ pub fn jaas_logins(text: &str) -> Result<Vec<JaasLogin>, JavaError> {
 /// # Errors
 /// What is wrong.
 pub fn jaas_section(text: &str, name: &str) -> Result<Vec<JaasLogin>, JavaError> {
-    let (mut tokens, mut logins) = (JaasTokens(text.chars().peekable()), Vec::new());
+    let mut tokens = JaasTokens(text.chars().peekable());
+    let mut logins = Vec::new();
     while let Some(section) = tokens.next() {
         let expect = |tokens: &mut JaasTokens<'_>, sign| {
             let is_there = tokens.next() == Some(JaasToken::Sign(sign));

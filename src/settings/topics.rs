@@ -269,10 +269,8 @@ impl TopicSettings {
 pub fn check_together(own: &ConfigMap) -> Result<(), SettingError> {
     let none = ConfigMap::new();
     let settings = TopicSettings::resolve(&Layers::of_file(&none), own);
-    let (at_least, at_most) = (
-        settings.min_compaction_lag_ms,
-        settings.max_compaction_lag_ms,
-    );
+    let at_least = settings.min_compaction_lag_ms;
+    let at_most = settings.max_compaction_lag_ms;
     if at_least > at_most {
         return Err(SettingError::Conflict(format!(
             "conflict topic config setting min.compaction.lag.ms ({at_least}) > \

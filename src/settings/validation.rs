@@ -91,10 +91,8 @@ pub fn of_topic(topic: &str, own: &ConfigMap) -> Option<TopicValidation> {
             _ => NameStrategy::Topic,
         },
     };
-    let (key, value) = (
-        part(KEY_MODE, KEY_STRATEGY),
-        part(VALUE_MODE, VALUE_STRATEGY),
-    );
+    let key = part(KEY_MODE, KEY_STRATEGY);
+    let value = part(VALUE_MODE, VALUE_STRATEGY);
     let own_name = streambus_proto::tenant::split(topic).map_or(topic, |(_, own)| own);
     let prefix = &topic[..topic.len() - own_name.len()];
     // The records of a tenant are always checked, for their header `tenant-id`.

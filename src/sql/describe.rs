@@ -100,7 +100,8 @@ impl Plan {
                 format!("aggregate each key, and emit its changes ({kept})")
             }
             Operator::Join(join) | Operator::Lookup(join) => {
-                let (left, right) = (stage.inputs[0], stage.inputs[1]);
+                let left = stage.inputs[0];
+                let right = stage.inputs[1];
                 // A strict bound is one nanosecond inside.
                 let [low, high] = [join.bounds.0, join.bounds.1 + 1]
                     .map(|it| duration_words(time::ExactTime::of_nanos(it).micros));
@@ -263,14 +264,13 @@ fn losses(name: &str, stage: &Stage, own: &[&TaskStatus]) -> Vec<String> {
             .map(|status| count(status))
             .fold(0, u64::saturating_add)
     };
-    let (read, passed, filtered) = (
-        total(|s| s.records_in),
-        total(|s| s.records_out),
-        total(|s| s.filtered),
-    );
+    let read = total(|s| s.records_in);
+    let passed = total(|s| s.records_out);
+    let filtered = total(|s| s.filtered);
     let mut lines = Vec::new();
     if let Some(full) = own.iter().find(|status| status.is_full) {
-        let (partition, bytes) = (full.partition, full.state_bytes);
+        let partition = full.partition;
+        let bytes = full.state_bytes;
         lines.push(format!(
             "The state of partition {partition} of {name} is at its limit, with {bytes} \
              bytes. Raise the limit, or keep less with shorter windows or an expiry."

@@ -215,7 +215,8 @@ impl Op {
             Op::Not => truth(args[0].truth(row)?.map(|value| !value)),
             Op::IsNull => Value::Bool(arg(0)?.is_null()),
             Op::Same => {
-                let (one, two) = (arg(0)?, arg(1)?);
+                let one = arg(0)?;
+                let two = arg(1)?;
                 let both_null = one.is_null() && two.is_null();
                 Value::Bool(compare(&one, &two)?.map_or(both_null, Ordering::is_eq))
             }
@@ -307,7 +308,8 @@ fn is_among(value: &Value<'_>, list: &[Expr], row: &[Value<'_>]) -> Result<Optio
 }
 
 fn call(function: &Function, args: &[Expr], row: &[Value<'_>]) -> Result<Value<'static>, Failure> {
-    let (mut few, mut many) = ([Value::Null, Value::Null, Value::Null], Vec::new());
+    let mut few = [Value::Null, Value::Null, Value::Null];
+    let mut many = Vec::new();
     let values = if let Some(values) = few.get_mut(..args.len()) {
         values
     } else {

@@ -62,10 +62,8 @@ impl Plan {
         let kinds = Kinds::new(self, sources);
         let (columns, is_complete) = kinds.columns(last);
         for (name, kind) in &columns {
-            let (field, name) = (
-                fields.iter().find(|it| it.names.contains(name)),
-                brief(name),
-            );
+            let field = fields.iter().find(|it| it.names.contains(name));
+            let name = brief(name);
             match (field, kind) {
                 (None, _) if is_closed => {
                     let names: Vec<_> = fields.iter().map(|it| &*it.names[0]).collect();

@@ -90,7 +90,8 @@ pub(crate) enum Tombstones {
 impl Plan {
     /// What others must know of its sink.
     pub fn lineage(&self) -> Lineage {
-        let ((last, sink), first) = (self.result(), &self.stages()[0]);
+        let (last, sink) = self.result();
+        let first = &self.stages()[0];
         let mut lineage = Lineage {
             times: self.0.result_times.clone(),
             drops_only_repeats: self.drops_only_repeats(),
@@ -192,7 +193,8 @@ impl Plan {
     }
 
     pub(crate) fn tombstones(&self, stage: &Stage) -> Tombstones {
-        let (sink, keys) = (self.result().1, stage.keys());
+        let sink = self.result().1;
+        let keys = stage.keys();
         let knows_keys = !keys.iter().any(|key| stage.reads(key, &is_in_value));
         let is_value = |leaf: &Leaf| *leaf == Leaf::RawValue;
         let copies_value = !self.is_stateful()

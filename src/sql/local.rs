@@ -261,7 +261,8 @@ impl Local {
         {
             self.carry_out(chore, out)?;
         }
-        let (bytes, bytes_max) = (self.state_bytes(), self.page.bytes_max);
+        let bytes = self.state_bytes();
+        let bytes_max = self.page.bytes_max;
         if bytes > bytes_max {
             return Err(Halt::StateFull { bytes, bytes_max });
         }
@@ -319,7 +320,8 @@ impl Local {
                 now_ms,
                 is_at_end,
             } => {
-                let (task, buffer) = (&mut self.tasks[stage][partition], &mut self.buffers[stage]);
+                let task = &mut self.tasks[stage][partition];
+                let buffer = &mut self.buffers[stage];
                 task.trust_idle_marks();
                 let done = task
                     .release(buffer)
@@ -370,7 +372,8 @@ impl Local {
             earlier[from].clear();
             return Ok(());
         };
-        let (mut is_taken, mut target) = (true, None);
+        let mut is_taken = true;
+        let mut target = None;
         match emitted.to {
             Destination::Shuffle { stage, .. } => {
                 let record = Record {
@@ -436,7 +439,8 @@ impl Page {
         if plan.0.paging.order.is_empty() {
             return self.pass(plan, key, value, out);
         }
-        let (key, value) = (key.unwrap_or_default(), value.unwrap_or_default());
+        let key = key.unwrap_or_default();
+        let value = value.unwrap_or_default();
         let values = Reader(key).values().unwrap_or_default();
         let row = (
             values.into_iter().map(Value::into_owned).collect(),

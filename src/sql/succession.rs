@@ -23,7 +23,8 @@ impl Plan {
     /// # Errors
     /// The first difference that prevents it.
     pub fn check_succeeds(&self, old: &Plan) -> Result<(), PlanDifference> {
-        let (options, before) = (&self.0.options, &old.0.options);
+        let options = &self.0.options;
+        let before = &old.0.options;
         let stored = |plan: &Plan| {
             plan.is_stateful()
                 .then(|| (plan.0.version, plan.0.options.key_formats.clone()))

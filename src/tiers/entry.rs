@@ -128,8 +128,10 @@ impl Entry {
     }
 
     fn take(input: &mut Bytes<'_>) -> Option<Entry> {
-        let (level, id) = (input.u8().filter(|it| *it <= LEVEL_MAX)?, take_id(input)?);
-        let (start, end) = (take_offset(input)?, take_offset(input)?);
+        let level = input.u8().filter(|it| *it <= LEVEL_MAX)?;
+        let id = take_id(input)?;
+        let start = take_offset(input)?;
+        let end = take_offset(input)?;
         let bytes = take_number(input)?.unsigned_abs();
         Some(Entry {
             level,

@@ -149,7 +149,8 @@ impl ListedFile {
             ("data", (end, id)) => (Some(Offset(end.parse().ok()?)), id),
             _ => return None,
         };
-        let ((topic, era), (generation, random)) = (topic.split_once('.')?, id.split_once('-')?);
+        let (topic, era) = topic.split_once('.')?;
+        let (generation, random) = id.split_once('-')?;
         Some(ListedFile {
             folder: PartitionFolder {
                 topic: TopicFolder::new(cluster, TopicId::parse(topic)?, era.parse().ok()?),

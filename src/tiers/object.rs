@@ -170,7 +170,8 @@ impl ObjectWriter {
         if overlaps || batch.next_offset() <= self.offsets.end {
             return Err(RecordsError::Invalid("it does not follow the last batch"));
         }
-        let (bytes, epoch) = (batch.as_bytes(), batch.partition_leader_epoch());
+        let bytes = batch.as_bytes();
+        let epoch = batch.partition_leader_epoch();
         let fits = |last: &mut Block| last.extent.bytes as usize + bytes.len() <= self.block_bytes;
         let last = self.index.blocks.pop_if(fits);
         if last.is_none() {

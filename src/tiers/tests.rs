@@ -126,7 +126,8 @@ fn an_object_takes_no_damaged_or_repeated_batch() {
 
 #[test]
 fn a_manifest_stays_small_and_its_pages_list_each_object() {
-    let (mut manifest, mut pages) = (Manifest::default(), BTreeMap::new());
+    let mut manifest = Manifest::default();
+    let mut pages = BTreeMap::new();
     for _ in 0..5_000 {
         pages.extend(
             upload(&mut manifest)
@@ -136,7 +137,9 @@ fn a_manifest_stays_small_and_its_pages_list_each_object() {
         );
         assert!(manifest.entries.len() <= 2 * PAGE_ENTRIES && !manifest.entries[0].is_page());
     }
-    let (mut left, mut end, mut bytes) = (manifest.entries.clone(), manifest.end, 0);
+    let mut left = manifest.entries.clone();
+    let mut end = manifest.end;
+    let mut bytes = 0;
     while let Some(last) = left.pop() {
         assert_eq!((last.end, last.max_timestamp), (end, 99 + end.0));
         if let Some(page) = pages.remove(&(last.level, last.end)) {

@@ -218,7 +218,8 @@ impl BlockCache {
         read_end: u64,
         work: DiskWork,
     ) -> Result<Vec<Buf>, StorageError> {
-        let (runs, mut pieces) = (table.run_list().await?, Vec::new());
+        let runs = table.run_list().await?;
+        let mut pieces = Vec::new();
         if let Some(runs) = &runs {
             range.end = runs.runs_for(&range).end;
         }
@@ -294,7 +295,8 @@ impl BlockCache {
         work: DiskWork,
         is_ahead: bool,
     ) -> Rc<BlockLoad> {
-        let (key, bytes) = ((table.id(), blocks.start), memory(&blocks));
+        let key = (table.id(), blocks.start);
+        let bytes = memory(&blocks);
         let load = Rc::new(BlockLoad {
             blocks,
             pieces: OnceCell::new(),
@@ -304,7 +306,9 @@ impl BlockCache {
             self.spans.borrow_mut().insert(key, &load, is_ahead);
         }
         let wait = self.device.charge(work, bytes as u64, now());
-        let (this, table, own) = (Rc::clone(self), Rc::clone(table), Rc::clone(&load));
+        let this = Rc::clone(self);
+        let table = Rc::clone(table);
+        let own = Rc::clone(&load);
         let loading = async move {
             if !wait.is_zero() {
                 sleep(wait).await;
@@ -453,7 +457,8 @@ mod tests {
                     _ if spans.by_place.contains_key(&key) => {}
                     _ => {
                         let blocks = start..start + (1 + chance.below(3)) * block;
-                        let (pieces, ended) = (OnceCell::new(), Notify::new());
+                        let pieces = OnceCell::new();
+                        let ended = Notify::new();
                         spans.insert(
                             key,
                             &Rc::new(BlockLoad {

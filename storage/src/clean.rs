@@ -107,7 +107,8 @@ fn in_place<'a>(
     batch: &BatchView<'_>,
     records: RecordIter<'a>,
 ) -> impl Iterator<Item = Result<Record<'a>, RecordsError>> {
-    let (mut before, last) = (-1, batch.last_offset_delta());
+    let mut before = -1;
+    let last = batch.last_offset_delta();
     records.map(move |record| {
         let record = record?;
         if record.offset_delta <= before || record.offset_delta > last {
@@ -530,7 +531,9 @@ impl Survey {
             let is_newest = |key| !self.is_replaced(key, record.offset, number);
             record.key.is_some_and(is_newest) && !aborted && !(expired && record.value.is_none())
         };
-        let (mut count, mut kept, mut tombstones) = (0, 0, 0);
+        let mut count = 0;
+        let mut kept = 0;
+        let mut tombstones = 0;
         let records = records_in_steps(batch, scratch).await?;
         for (number, record) in in_place(batch, records.clone()).enumerate() {
             after_record(number).await;

@@ -269,7 +269,9 @@ impl Manifest {
     }
 
     fn decode_links(&mut self, decoder: &mut Decoder<'_>) -> Result<(), MalformedBytes> {
-        let (table, epoch, id) = (decoder.u64()?, decoder.u64()?, decoder.u64()?);
+        let table = decoder.u64()?;
+        let epoch = decoder.u64()?;
+        let id = decoder.u64()?;
         let changed = (0..decoder.count(8)?).map(|_| decoder.u64());
         let changed = changed.collect::<Result<_, _>>()?;
         self.adopted = (table > 0).then_some(AdoptedFile { table, epoch });

@@ -372,8 +372,11 @@ mod tests {
         // flushed and freed memtables, and new log starts.
         for seed in 0..200 {
             let mut chance = Chance(seed);
-            let (mut log, mut reference) = (MemLog::default(), Reference::default());
-            let (mut memtable, mut end, mut evicted) = (1, 0_i64, 0);
+            let mut log = MemLog::default();
+            let mut reference = Reference::default();
+            let mut memtable = 1;
+            let mut end = 0_i64;
+            let mut evicted = 0;
             for _ in 0..60 {
                 match chance.below(8) {
                     0 => memtable += 1,

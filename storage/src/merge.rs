@@ -377,7 +377,8 @@ pub(crate) mod tests {
             spared_parts: 1_000,
             ..RULES
         };
-        let (mut tables, mut merged) = (Vec::new(), 0);
+        let mut tables = Vec::new();
+        let mut merged = 0;
         for id in 0..2_000 {
             tables.push(sparable(id));
             tables.retain(|table| table.id + 200 > id);
@@ -478,8 +479,11 @@ pub(crate) mod tests {
             plan(&tables, RULES, 360).map(|merge| merge.bytes),
             Some(360)
         );
-        let (percent, burst) = (150, 400);
-        let (mut tables, mut flushed, mut merged) = (Vec::new(), 0, 0);
+        let percent = 150;
+        let burst = 400;
+        let mut tables = Vec::new();
+        let mut flushed = 0;
+        let mut merged = 0;
         for id in 0..4_000 {
             tables.push(table(id, 100, 0));
             flushed += 100;

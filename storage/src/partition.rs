@@ -373,7 +373,8 @@ impl Partition {
         &self,
         batch: &BatchView<'_>,
     ) -> Result<(Offset, LeaderEpoch), AppendError> {
-        let (base_offset, leader_epoch) = (batch.base_offset(), batch.partition_leader_epoch());
+        let base_offset = batch.base_offset();
+        let leader_epoch = batch.partition_leader_epoch();
         let newest = self.epochs.last().map(|(newest, _)| *newest);
         if let Some(newest) = newest.filter(|newest| *newest > leader_epoch) {
             return Err(AppendError::EpochGoesBack {
@@ -565,7 +566,8 @@ impl Partition {
             .skip(first)
             .take_while(|range| replaced(range))
             .count();
-        let (start, end) = (new.start, new.end);
+        let start = new.start;
+        let end = new.end;
         let old = self.ranges.splice(first..first + count, [new]).collect();
         let behind = self.ranges.get(first + 1);
         assert!(

@@ -55,7 +55,8 @@ pub(crate) async fn read_around(
             Ok(block) => bytes.extend_from_slice(&block),
             Err(error) if error.is_of_medium() => {
                 bytes.put_zeros(take);
-                let (first, last) = (at, at);
+                let first = at;
+                let last = at;
                 let one = UnreadableRange { first, last, error };
                 match &mut found {
                     Some(found) => found.extend(one),

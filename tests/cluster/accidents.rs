@@ -130,7 +130,8 @@ fn disks_that_were_not_mounted_join_again_and_lose_nothing() {
     let lone = "node.cores=1 node.id=2";
     let (_, said) = reported(&mut site.node_command(None, 2, lone));
     assert!(said.contains("but no metadata"), "{said}");
-    let (own, other) = (site.addresses(2).peers, site.addresses(3).peers);
+    let own = site.addresses(2).peers;
+    let other = site.addresses(3).peers;
     let _other = site.start(
         3,
         &format!("node.cores=1 cluster.address={other} cluster.seeds={other}"),
@@ -198,8 +199,10 @@ fn a_node_starts_on_an_xfs_without_a_free_byte() {
 fn a_topic_that_commits_on_a_majority_is_restored_on_one_node() {
     let site = Site::new(PROGRAM);
     let nodes = nodes::start_all(&site);
-    let (home, place) = (tempfile::tempdir().unwrap(), site.path("backups"));
-    let (from, place) = (nodes[0].core, place.display());
+    let home = tempfile::tempdir().unwrap();
+    let place = site.path("backups");
+    let from = nodes[0].core;
+    let place = place.display();
     site.good(&format!(
         "topic create lines --set commit.quorum=majority -b {from}"
     ));

@@ -59,7 +59,8 @@ fn a_second_cluster_ends_and_keeps_its_records() {
         )
     };
     let start = |node, directory| site.start(node, &settings(node, directory));
-    let (first, observer) = (start(0, "first"), start(1, "observer"));
+    let first = start(0, "first");
+    let observer = start(1, "observer");
     let signal = |name| crate::process::signal(observer.id(), name);
     signal("STOP");
     first.kill();

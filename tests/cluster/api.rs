@@ -148,10 +148,8 @@ fn groups_show_their_lag_and_seek() {
         "POST /topics/t/records",
         &json!({ "records": records }),
     );
-    let (group, to_start) = (
-        "/groups/a%2Fb%20%C3%BC",
-        json!({"to": "start", "topics": ["t"]}),
-    );
+    let group = "/groups/a%2Fb%20%C3%BC";
+    let to_start = json!({"to": "start", "topics": ["t"]});
     let seek = format!("POST {group}/seek");
     http.expect(200, &format!("{seek}?dry_run=true"), &to_start);
     http.bare(404, &format!("GET {group}"));
@@ -192,7 +190,8 @@ fn an_open_transaction_is_listed_and_does_not_hang() {
     let (broker, http) = start(&site, 0, "");
     let mut client = client(broker.core);
     client.create_topic("t", 1, 1).unwrap();
-    let (timeout, config) = (Duration::from_mins(10), ProducerConfig::default());
+    let timeout = Duration::from_mins(10);
+    let config = ProducerConfig::default();
     let mut producer = client.transactional_producer("x", timeout, config).unwrap();
     producer.begin().unwrap();
     producer
@@ -309,7 +308,8 @@ fn idle_connections_leave_room_for_a_probe() {
     let site = Site::new(PROGRAM);
     let (broker, _) = start(&site, 0, "");
     let probe = |_| {
-        let (mut stream, mut head) = (TcpStream::connect(broker.admin).unwrap(), [0; 12]);
+        let mut stream = TcpStream::connect(broker.admin).unwrap();
+        let mut head = [0; 12];
         // Less than the minute after which the server closes an idle connection.
         stream
             .set_read_timeout(Some(Duration::from_secs(45)))

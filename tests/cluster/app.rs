@@ -65,7 +65,8 @@ fn run(test: impl Future<Output = ()>) {
 
 /// Runs a test on a node with four cores. It gets a topic with four partitions.
 fn on_a_node(name: &str, test: impl AsyncFnOnce(Cluster, &str)) {
-    let (site, mut node) = (Site::new(PROGRAM), None);
+    let site = Site::new(PROGRAM);
+    let mut node = None;
     let address = std::env::var("STREAMBUS_TEST_KAFKA").unwrap_or_else(|_| {
         let settings = format!("{SMALL} node.cores=4");
         node.insert(site.start(0, &settings)).core.to_string()
@@ -125,10 +126,9 @@ impl Dice {
 
     /// Drops half of the futures at one of their first waits.
     async fn maybe<T>(&mut self, work: impl Future<Output = T>) -> Option<T> {
-        let (mut work, mut waits) = (
-            pin!(work),
-            [0, 1, 2, u64::MAX, u64::MAX, u64::MAX][usize::try_from(self.below(6)).unwrap()],
-        );
+        let mut work = pin!(work);
+        let mut waits =
+            [0, 1, 2, u64::MAX, u64::MAX, u64::MAX][usize::try_from(self.below(6)).unwrap()];
         let done = poll_fn(|cx| match work.as_mut().poll(cx) {
             Poll::Ready(done) => Poll::Ready(Some(done)),
             Poll::Pending if waits == 0 => Poll::Ready(None),
@@ -151,9 +151,11 @@ fn tasks_share_a_producer_and_each_record_learns_its_offset() {
             batch_bytes_max: 1 << 10,
             ..Default::default()
         };
-        let (producer, mut tasks) = (cluster.producer(config), tokio::task::JoinSet::new());
+        let producer = cluster.producer(config);
+        let mut tasks = tokio::task::JoinSet::new();
         for task in 0..4 {
-            let (producer, topic) = (producer.clone(), topic.to_owned());
+            let producer = producer.clone();
+            let topic = topic.to_owned();
             tasks.spawn(async move {
                 let mut deliveries = Vec::new();
                 for number in task * 1_000..(task + 1) * 1_000_u64 {
@@ -176,7 +178,8 @@ fn tasks_share_a_producer_and_each_record_learns_its_offset() {
         let mut last = BTreeMap::new();
         for _ in 0..4_000 {
             let record = consumer.recv().await.unwrap();
-            let (number, partition) = (number(&record), record.partition());
+            let number = number(&record);
+            let partition = record.partition();
             assert_eq!(
                 places.remove(&(partition.clone(), record.offset())),
                 Some(number)
@@ -202,7 +205,8 @@ fn sends_keep_the_order_of_their_first_polls_with_each_kind_of_acks() {
             let mut options = ProducerOptions::default();
             (options.acks, options.key_hash) = (acks, KeyHash::Crc32);
             options.config.buffered_bytes_max = 1 << 10;
-            let (producer, mut sends) = (&cluster.producer_with(options), Vec::new());
+            let producer = &cluster.producer_with(options);
+            let mut sends = Vec::new();
             for number in 0..200 {
                 let mut send = Box::pin(async move {
                     let text = format!("{number:020}");
@@ -305,10 +309,8 @@ fn a_producer_says_what_it_cannot_send_and_goes_on() {
             record_bytes_max: 4 << 20,
             ..Default::default()
         });
-        let (late, record) = (
-            format!("{topic}-late"),
-            OutgoingRecord::to(topic).value("1"),
-        );
+        let late = format!("{topic}-late");
+        let record = OutgoingRecord::to(topic).value("1");
         for (wrong, text) in [
             (OutgoingRecord::to(&late), "create it first"),
             (record.partition(4), "use 0 to 3"),
@@ -346,7 +348,8 @@ fn a_producer_says_what_it_cannot_send_and_goes_on() {
 #[test]
 fn a_refused_record_has_the_words_of_the_broker() {
     on_a_node("words", async |cluster, topic| {
-        let (mut client, name) = (cluster.client(), format!("{topic}-keys"));
+        let mut client = cluster.client();
+        let name = format!("{topic}-keys");
         let compacted = NewTopic {
             name: name.clone(),
             partitions: Some(2),
@@ -392,7 +395,8 @@ fn a_producer_goes_on_after_it_has_aborted_a_refused_record() {
         };
         let producer = cluster.exactly_once_producer(topic, PATIENCE, config);
         let mut producer = producer.await.unwrap();
-        let (record, large) = (OutgoingRecord::to(topic).partition(0), vec![1; 2 << 20]);
+        let record = OutgoingRecord::to(topic).partition(0);
+        let large = vec![1; 2 << 20];
         producer.begin().await.unwrap();
         let aborted = producer.send(record.value("1")).await.unwrap();
         aborted.await.unwrap();
@@ -414,7 +418,9 @@ fn dropped_futures_lose_nothing_and_commit_nothing_untaken() {
             buffered_bytes_max: 1 << 10,
             ..Default::default()
         };
-        let (producer, mut dice, mut sent) = (cluster.producer(config), Dice(7), Vec::new());
+        let producer = cluster.producer(config);
+        let mut dice = Dice(7);
+        let mut sent = Vec::new();
         for number in 0..3_000_u64 {
             let text = number.to_string();
             if let Some(taken) = dice
@@ -432,8 +438,10 @@ fn dropped_futures_lose_nothing_and_commit_nothing_untaken() {
         let mut options = ConsumerOptions::in_group(topic, &[topic]);
         (options.ahead_bytes_max, options.fetch.partition_bytes_max) = (1, 1);
         options.commit_every = Some(Duration::from_millis(1));
-        let (mut consumer, mut client) = (cluster.consumer(options).unwrap(), cluster.client());
-        let (mut numbers, mut taken) = (Vec::new(), BTreeMap::new());
+        let mut consumer = cluster.consumer(options).unwrap();
+        let mut client = cluster.client();
+        let mut numbers = Vec::new();
+        let mut taken = BTreeMap::new();
         while numbers.len() < sent.len() {
             if let Some(record) = dice.maybe(consumer.recv()).await.transpose().unwrap() {
                 numbers.push(number(&record));
@@ -457,7 +465,8 @@ fn dropped_futures_lose_nothing_and_commit_nothing_untaken() {
 fn seek_and_pause_discard_what_was_fetched_ahead() {
     on_a_node("seek", async |cluster, topic| {
         write(&cluster, topic, 0..200).await;
-        let (partition, late) = (TopicPartition::new(topic, 1), format!("{topic}-late"));
+        let partition = TopicPartition::new(topic, 1);
+        let late = format!("{topic}-late");
         let late_one = TopicPartition::new(late.as_str(), 0);
         let starts = [
             (partition.clone(), Start::Earliest),
@@ -488,7 +497,8 @@ fn seek_and_pause_discard_what_was_fetched_ahead() {
 #[test]
 fn a_thread_without_a_runtime_sends_and_polls() {
     on_a_node("pinned", async |cluster, topic| {
-        let (topic, count) = (topic.to_owned(), &*Box::leak(Box::new(AtomicU64::new(0))));
+        let topic = topic.to_owned();
+        let count = &*Box::leak(Box::new(AtomicU64::new(0)));
         let thread = std::thread::spawn(move || {
             let producer = cluster.producer(ProducerConfig::default());
             let mut consumer = cluster
@@ -529,10 +539,8 @@ fn a_job_that_is_dropped_comes_again() {
     on_a_node("jobs", async |cluster, topic| {
         share_from_the_start(&cluster, topic).await;
         write(&cluster, topic, 0..300).await;
-        let (mut jobs, mut dice) = (
-            cluster.jobs(topic, &[topic], ShareConfig::default()),
-            Dice(3),
-        );
+        let mut jobs = cluster.jobs(topic, &[topic], ShareConfig::default());
+        let mut dice = Dice(3);
         let mut done = BTreeSet::new();
         while done.len() < 300 {
             let Some(job) = dice.maybe(jobs.recv()).await.transpose().unwrap() else {

@@ -89,7 +89,8 @@ impl<'a> Node<'a> {
         self.client.wait_for_topic(topic).unwrap();
         let mut builder = BatchBuilder::new(Codec::Lz4);
         for (timestamp, value) in records {
-            let (timestamp, value) = (*timestamp, Some(value.as_bytes()));
+            let timestamp = *timestamp;
+            let value = Some(value.as_bytes());
             builder.push(&NewRecord {
                 timestamp,
                 key: value,
@@ -119,7 +120,8 @@ impl<'a> Node<'a> {
             isolation: Isolation::ReadCommitted,
             ..ConsumerConfig::default()
         };
-        let (mut consumer, mut found) = (self.client.consumer(config), Vec::new());
+        let mut consumer = self.client.consumer(config);
+        let mut found = Vec::new();
         consumer.assign(first(topic), Start::Earliest);
         while !consumer.at_end() {
             let polled = consumer.poll(&mut |_, _, record| {
@@ -250,7 +252,8 @@ fn transactions_keep_their_outcomes_and_an_open_one_is_aborted() {
     old.good("topic create t -p 1");
     let mut clients = [(); 2].map(|()| client(old.broker.core));
     let [one, other] = &mut clients;
-    let (timeout, config) = (Duration::from_mins(5), ProducerConfig::default);
+    let timeout = Duration::from_mins(5);
+    let config = ProducerConfig::default;
     let mut early = one
         .transactional_producer("early", timeout, config())
         .unwrap();

@@ -57,7 +57,8 @@ pub(crate) fn transfer(
     numbers: std::ops::Range<i64>,
     mut goes_on: impl FnMut(Duration) -> bool,
 ) {
-    let (timeout, config) = (Duration::from_mins(5), ProducerConfig::default());
+    let timeout = Duration::from_mins(5);
+    let config = ProducerConfig::default();
     let mut producer: TransactionalProducer<'_> = client
         .transactional_producer(teller, timeout, config)
         .unwrap();
@@ -91,9 +92,11 @@ impl Drop for Closing<'_> {
 
 /// Does the work while all tellers transfer without a pause. Also returns the time of each commit.
 pub(crate) fn while_busy<T>(broker: SocketAddr, work: impl FnOnce() -> T) -> (T, Vec<Duration>) {
-    let (is_over, working) = (AtomicBool::new(false), AtomicUsize::new(0));
+    let is_over = AtomicBool::new(false);
+    let working = AtomicUsize::new(0);
     let serve = |teller: &str| {
-        let (client, mut times) = (&mut client(broker), Vec::new());
+        let client = &mut client(broker);
+        let mut times = Vec::new();
         transfer(client, teller, 0..ORDERS, |took| {
             working.fetch_add(usize::from(times.is_empty()), Ordering::Relaxed);
             times.push(took);

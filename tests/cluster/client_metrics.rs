@@ -31,7 +31,8 @@ pub(crate) struct Pusher {
 impl Pusher {
     /// Its instance id has this byte sixteen times. With 0, the broker chooses one.
     pub(crate) fn connect(address: SocketAddr, id: u8) -> Pusher {
-        let (mut wire, client_instance_id) = (Wire::connect(address), TopicId([id; 16]));
+        let mut wire = Wire::connect(address);
+        let client_instance_id = TopicId([id; 16]);
         let request = GetTelemetrySubscriptionsRequest { client_instance_id };
         let (push, prefixes, interval_ms) = wire.ask(&request, 0, |it| {
             assert_eq!(it.error_code, 0);
@@ -140,7 +141,8 @@ fn subscriptions_choose_clients_and_metrics() {
     assert_eq!(early.push(1.0), ErrorCode::UnknownSubscriptionId as i16);
 
     // The id of a subscription holds on a new connection, also after a restart.
-    let (other, mut chosen) = (Pusher::connect(address, 1), Pusher::connect(address, 2));
+    let other = Pusher::connect(address, 1);
+    let mut chosen = Pusher::connect(address, 2);
     assert_eq!(
         (other.prefixes.concat(), other.interval_ms),
         ("a".into(), 300_000)
@@ -229,7 +231,8 @@ fn bad_pushes_get_kafkas_errors() {
 fn the_slowest_clients_of_all_nodes_come_first_and_a_tenant_sees_its_own() {
     let site = Site::new(PROGRAM);
     let mut nodes = site.cluster(&format!("{ON} listeners.node.tenant=a"));
-    let (operator, tenant) = (nodes[0].core, nodes[0].node);
+    let operator = nodes[0].core;
+    let tenant = nodes[0].node;
     site.good(&format!("tenant create a -b {operator}"));
     site.good(&format!("client subscribe all -b {operator}"));
     assert_eq!(

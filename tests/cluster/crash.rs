@@ -68,7 +68,8 @@ fn consume_all(bootstrap: &str) -> BTreeMap<u64, u32> {
     for partition in 0..PARTITIONS {
         consumer.assign(TopicPartition::new("crash", partition), Start::Earliest);
     }
-    let (mut found, mut next) = (BTreeMap::new(), BTreeMap::new());
+    let mut found = BTreeMap::new();
+    let mut next = BTreeMap::new();
     let mut quiet = 0;
     while quiet < 2 {
         let got = consumer

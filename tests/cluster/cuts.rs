@@ -72,7 +72,8 @@ fn no_transaction_crosses_a_cut_of_a_busy_cluster_and_none_waits_long() {
     const PAUSE: Duration = Duration::from_millis(20);
     let site = Site::without_services();
     let nodes = healthy_cluster(&site);
-    let (client, other) = (&mut client(nodes[1].core), nodes[2].core);
+    let client = &mut client(nodes[1].core);
+    let other = nodes[2].core;
     bank::open(client);
     let quiet = client.take_cut(&bank::TOPICS).unwrap();
     assert_eq!(quiet.held, Duration::ZERO, "there are no transactions yet");
@@ -102,7 +103,8 @@ fn no_transaction_crosses_a_cut_of_a_busy_cluster_and_none_waits_long() {
 fn a_cut_is_refused_while_a_node_is_gone_and_whole_afterwards() {
     let site = Site::without_services();
     let mut nodes = healthy_cluster(&site);
-    let (address, client) = (nodes[0].core, &mut client(nodes[1].core));
+    let address = nodes[0].core;
+    let client = &mut client(nodes[1].core);
     bank::open(client);
     let (cuts, _) = bank::while_busy(address, || {
         let mut cuts = vec![client.take_cut(&bank::TOPICS).unwrap()];

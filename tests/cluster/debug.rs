@@ -150,10 +150,12 @@ fn slow_requests_are_kept_though_the_collector_is_dead() {
     let site = Site::new(PROGRAM);
     // It takes connections and never answers.
     let dead = TcpListener::bind("127.0.0.1:0").unwrap();
-    let (address, rest) = (dead.local_addr().unwrap(), "tracing.slow_request_ms=1");
+    let address = dead.local_addr().unwrap();
+    let rest = "tracing.slow_request_ms=1";
     let tracing = format!("tracing.exporter=otlp-http tracing.endpoint={address} {rest}");
     let broker = site.start(0, &format!("{tracing} tracing.sampler=never"));
-    let (mut round, mut slow) = (0, None);
+    let mut round = 0;
+    let mut slow = None;
     eventually("a produce request takes a millisecond", || {
         round += 1;
         fill(broker.core, &format!("t{round}"), 1, 4);
@@ -349,10 +351,8 @@ fn a_bundle_goes_to_standard_output_without_other_text() {
 
 #[test]
 fn a_platforms_variables_neither_stop_a_node_nor_lose_their_tls() {
-    let (site, collector) = (
-        Site::new(PROGRAM),
-        TcpListener::bind("127.0.0.1:0").unwrap(),
-    );
+    let site = Site::new(PROGRAM);
+    let collector = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = collector.local_addr().unwrap().to_string();
     let start = |endpoint: &str, (name, value): (&str, &str)| {
         let mut command = site.node_command(None, 0, "node.cores=1 tracing.sampler=always");
@@ -368,7 +368,8 @@ fn a_platforms_variables_neither_stop_a_node_nor_lose_their_tls() {
             && logs.contains("_CERTIFICATE is ignored")
             && !logs.contains("hush")
     );
-    let (node, mut first) = (start(&at, ("INSECURE", "false")), [0]);
+    let node = start(&at, ("INSECURE", "false"));
+    let mut first = [0];
     client(node.node).list_topics().unwrap();
     collector.set_nonblocking(true).unwrap();
     eventually("the node calls", || {

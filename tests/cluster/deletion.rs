@@ -63,7 +63,8 @@ fn a_lane_that_missed_a_deletion_makes_up_for_it_and_keeps_what_nobody_deleted()
     // deleted are dropped at the start, those of a topic that it never heard of are kept. A crash
     // between the deletion and the lanes is put together from the directories of before and after.
     let home = tempfile::tempdir().unwrap();
-    let (data, before) = (home.path().join("data"), home.path().join("before"));
+    let data = home.path().join("data");
+    let before = home.path().join("before");
     let empty = home.path().join("empty");
     Broker::start(&data, &[]).kill();
     copy(&data, &empty);

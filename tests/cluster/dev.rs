@@ -74,7 +74,8 @@ fn one_command_starts_three_nodes_and_ctrl_c_stops_all() {
 
 #[test]
 fn a_secure_cluster_serves_only_its_admin() {
-    let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 10);
+    let home = tempfile::tempdir().unwrap();
+    let port = FIRST_PORT + 10;
     let first = SocketAddr::from(([127, 0, 0, 1], port));
     let dev = Dev::start(home.path(), &format!("dev --secure --port {port}"), &[]);
     let profile = "streambus-dev/security/admin.profile";
@@ -94,7 +95,8 @@ fn a_secure_cluster_serves_only_its_admin() {
 
 #[test]
 fn the_nodes_share_a_folder_for_tiered_storage() {
-    let (home, port) = (tempfile::tempdir().unwrap(), FIRST_PORT + 20);
+    let home = tempfile::tempdir().unwrap();
+    let port = FIRST_PORT + 20;
     let url = format!("file://{}", home.path().join("store").display());
     let variables = [
         ("STREAMBUS_TIERING__URL", url.as_str()),

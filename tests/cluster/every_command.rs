@@ -62,7 +62,8 @@ pub(crate) struct Leaf {
 
 /// The help of the program and of each command, by name. Each takes a process, so tests share them.
 pub(crate) static HELP: LazyLock<BTreeMap<String, String>> = LazyLock::new(|| {
-    let (mut found, mut names) = (BTreeMap::new(), vec![String::new()]);
+    let mut found = BTreeMap::new();
+    let mut names = vec![String::new()];
     while let Some(name) = names.pop() {
         let mut asked = Command::new(PROGRAM);
         asked.args(name.split_whitespace()).arg("--help");
@@ -160,7 +161,8 @@ fn prepared(site: &Site) -> Broker {
     let own = format!("--source={}", broker.core);
     let link = ["mirror", "create", "m", &own, "--no-check"];
     good(broker.core, &link, b"");
-    let (timeout, config) = (Duration::from_mins(1), ProducerConfig::default());
+    let timeout = Duration::from_mins(1);
+    let config = ProducerConfig::default();
     let mut client = client(broker.core);
     drop(client.transactional_producer("x", timeout, config).unwrap());
     broker

@@ -110,10 +110,8 @@ fn produce_is_refused_before_the_disk_is_full_and_taken_again_after() {
         client.create_topic(topic, 1, 1).unwrap();
         client.wait_for_topic(topic).unwrap();
     }
-    let (large, kept) = (
-        TopicPartition::new("large", 0),
-        TopicPartition::new("kept", 0),
-    );
+    let large = TopicPartition::new("large", 0);
+    let kept = TopicPartition::new("kept", 0);
     assert_eq!(produce(&mut client, &kept, 0), Ok(0));
     let (taken, refusal) = produce_until_refused(&mut client, &large, 0);
     assert_eq!(refusal.code, ErrorCode::KafkaStorageError);
@@ -150,10 +148,8 @@ fn a_full_disk_costs_no_acknowledged_record_and_no_restart() {
         client.create_topic(topic, 1, 1).unwrap();
         client.wait_for_topic(topic).unwrap();
     }
-    let (large, kept) = (
-        TopicPartition::new("large", 0),
-        TopicPartition::new("kept", 0),
-    );
+    let large = TopicPartition::new("large", 0);
+    let kept = TopicPartition::new("kept", 0);
     for number in 0..400 {
         assert!(produce(&mut client, &large, number).is_ok());
     }

@@ -133,7 +133,8 @@ fn records_out_of_the_times_allowed_are_named() {
     ];
     create(&mut wire, "bounded", &bounds);
     let now = now_ms();
-    let (old, new) = (now - 2 * HOUR_MS, now + 2 * HOUR_MS);
+    let old = now - 2 * HOUR_MS;
+    let new = now + 2 * HOUR_MS;
     for codec in Codec::ALL {
         let cases = [
             (batch(codec, &[old, now, old]), vec![0, 2]),
@@ -158,7 +159,6 @@ fn records_out_of_the_times_allowed_are_named() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "one topic after another")]
 fn topics_store_batches_with_their_own_codec() {
     // Proves compression.type: whatever a producer sends is stored with the topic's codec, the same
     // records under the same offsets and sequence, a retry is a duplicate, levels have their

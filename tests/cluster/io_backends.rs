@@ -35,7 +35,8 @@ fn node(filter: &CallFilter, io: &str, data: &Path) -> Command {
 /// Starts a node, and ends it once it serves. Returns its banner and its log.
 fn banner_and_log(filter: &CallFilter, io: &str) -> (String, String) {
     let home = tempfile::tempdir().unwrap();
-    let (banner, log) = (home.path().join("banner"), home.path().join("log"));
+    let banner = home.path().join("banner");
+    let log = home.path().join("log");
     let mut command = node(filter, io, &home.path().join("data"));
     command.stdout(File::create(&banner).unwrap());
     let mut process = spawn_stoppable(command.stderr(File::create(&log).unwrap()));

@@ -64,11 +64,10 @@ fn check_disks(far: &Broker) {
 
 /// Starts the nodes in an archive, and plays files of rows. The first has the archive's name.
 fn go_on(rows: &[&str], [settings, source_settings]: [&str; 2], check_source: fn(&Broker)) {
-    let (_turn, release) = (take_turn(TURN), rows[0]);
-    let (bed, kept) = (
-        Bed::stopped(PROGRAM, settings),
-        source("tests/cluster/kept"),
-    );
+    let _turn = take_turn(TURN);
+    let release = rows[0];
+    let bed = Bed::stopped(PROGRAM, settings);
+    let kept = source("tests/cluster/kept");
     let mut tar = Command::new("tar");
     tar.arg("-xf-").current_dir(bed.site().path(""));
     let mut tar = tar.stdin(Stdio::piped()).spawn().unwrap();

@@ -36,7 +36,8 @@ fn cores_raft_and_services_keep_to_their_cpus() {
         0,
         &format!("{cluster} node.cpus={data} node.control_cpu={control}"),
     );
-    let (mut names, mut core_thread) = (Vec::new(), String::new());
+    let mut names = Vec::new();
+    let mut core_thread = String::new();
     for thread in fs::read_dir(format!("/proc/{}/task", broker.id())).unwrap() {
         let Ok(status) = fs::read_to_string(thread.unwrap().path().join("status")) else {
             continue;

@@ -26,7 +26,8 @@ fn the_examples_of_the_manual_work() {
         pages.retain(|page| !page.script().contains("curl "));
         skip("the pages that show curl, which is not installed");
     }
-    let (waiting, failures) = (Mutex::new(pages.iter()), Mutex::new(Vec::new()));
+    let waiting = Mutex::new(pages.iter());
+    let failures = Mutex::new(Vec::new());
     let next = || waiting.lock().unwrap().next();
     thread::scope(|scope| {
         for _ in 0..PAGES_AT_ONCE {

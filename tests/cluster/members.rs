@@ -59,7 +59,8 @@ fn read_until(
     consumer: &mut GroupConsumer<'_>,
     mut is_done: impl FnMut(&GroupConsumer<'_>, &BTreeSet<(i32, String)>) -> bool,
 ) -> BTreeSet<(i32, String)> {
-    let (mut read, end) = (BTreeSet::new(), Instant::now() + PATIENCE);
+    let mut read = BTreeSet::new();
+    let end = Instant::now() + PATIENCE;
     while !is_done(consumer, &read) {
         assert!(Instant::now() < end, "{read:?} of {consumer:?}");
         let mut offsets = BTreeMap::new();
@@ -105,7 +106,8 @@ fn members_share_a_topic_in_every_protocol() {
         let mut consumer = member.unwrap();
         let read = read_until(&mut consumer, |_, read| read.len() == 4);
         assert!(read.iter().all(|(_, value)| value == "a"), "{read:?}");
-        let ((ready, is_ready), (leave, leaves)) = (channel(), channel());
+        let (ready, is_ready) = channel();
+        let (leave, leaves) = channel();
         let address = broker.core;
         let second = std::thread::spawn(move || share(address, protocol, &ready, &leaves));
         let mut has_second = false;
@@ -181,7 +183,8 @@ fn an_application_steers_what_it_reads() {
     let mut client = client(broker.core);
     client.create_topic("orders-1", PARTITIONS, 1).unwrap();
     produce(broker.core, "a");
-    let (heard, committed) = (RefCell::new(Vec::new()), RefCell::new(Vec::new()));
+    let heard = RefCell::new(Vec::new());
+    let committed = RefCell::new(Vec::new());
     let member = config(GroupProtocol::Consumer);
     let member = client.group_member(member, Start::Earliest, ConsumerConfig::default());
     let mut consumer = member.unwrap().with_listener(Listener(&heard));
@@ -248,10 +251,12 @@ fn a_classic_group_assigns_round_robin() {
     // Proves that the coordinator knows the strategy by Kafka's name, and that all is read.
     let dir = tempfile::tempdir().unwrap();
     let broker = Broker::start(dir.path(), &[]);
-    let (mut admin, mut own) = (client(broker.core), client(broker.core));
+    let mut admin = client(broker.core);
+    let mut own = client(broker.core);
     admin.create_topic("orders-1", PARTITIONS, 1).unwrap();
     produce(broker.core, "a");
-    let (member, strategy) = (config(GroupProtocol::default()), Strategy::RoundRobin);
+    let member = config(GroupProtocol::default());
+    let strategy = Strategy::RoundRobin;
     let consumer =
         own.classic_group_member(member, strategy, Start::Earliest, ConsumerConfig::default());
     let mut consumer = consumer.unwrap();

@@ -418,7 +418,8 @@ fn every_figure_is_one_that_something_moves() {
     // Proves that every metric is written: during the life of three brokers each series of each
     // family leaves zero, except those in a short table.
     let home = tempfile::tempdir().unwrap();
-    let (data, other) = (home.path().join("data"), home.path().join("other"));
+    let data = home.path().join("data");
+    let other = home.path().join("other");
     let mut seen = SeriesPeaks::default();
     work(&mut seen, &data);
 

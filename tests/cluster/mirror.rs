@@ -140,7 +140,8 @@ impl Side {
 
     /// Writes batches of which a link with `--bandwidth 100kB` copies five a second.
     fn write_bulk(&self, topic: &str, batches: usize) {
-        let (mut client, partition) = (self.client(), TopicPartition::new(topic, 0));
+        let mut client = self.client();
+        let partition = TopicPartition::new(topic, 0);
         let mut producer = client.producer(ProducerConfig::default());
         for number in 0..batches {
             producer
@@ -159,7 +160,8 @@ impl Side {
     }
 
     fn end(&self, topic: &str) -> Option<i64> {
-        let (mut client, partition) = (self.client(), TopicPartition::new(topic, 0));
+        let mut client = self.client();
+        let partition = TopicPartition::new(topic, 0);
         client.metadata(Some(&[topic])).ok()?.topics.pop()?;
         let found = client.list_offsets(
             &[(partition.clone(), OffsetSpec::Latest)],
@@ -209,10 +211,8 @@ impl Side {
     }
 
     fn metric(&self, name: &str) -> f64 {
-        let (text, series) = (
-            scrape(self.broker().admin),
-            format!("streambus_mirror_{name}{{link=\"dr\"}} "),
-        );
+        let text = scrape(self.broker().admin);
+        let series = format!("streambus_mirror_{name}{{link=\"dr\"}} ");
         let value = text.lines().find_map(|line| line.strip_prefix(&series));
         value.map_or(-1.0, |value| value.parse().unwrap())
     }
@@ -239,7 +239,8 @@ fn setting(side: &Side, topic: &str, name: &str) -> Option<String> {
 
 #[test]
 fn a_dry_run_says_what_needs_a_hand_and_quotas_are_copied_times_a_factor() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create orders -p 2 -c flush.ms=5");
     source.write("orders", "a b c");
     assert_eq!(
@@ -333,7 +334,8 @@ fn an_open_cluster_mirrors_no_topic_whose_acls_the_link_cannot_read() {
 
 #[test]
 fn records_topics_partitions_settings_groups_and_schemas_follow() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create orders -p 1 -c retention.ms=-1 -c segment.ms=7200000");
     source.good("topic create other");
     source.write("orders", "a b c");
@@ -418,7 +420,8 @@ fn check_the_verification(mirror: &Side) {
 
 #[test]
 fn a_link_pauses_keeps_its_limit_and_outlasts_its_source() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t", "a");
     mirror.link("dr", &source, "");
@@ -453,7 +456,8 @@ fn a_link_pauses_keeps_its_limit_and_outlasts_its_source() {
 
 #[test]
 fn links_in_both_directions_make_no_loop() {
-    let (east, west) = (Side::new(), Side::new());
+    let east = Side::new();
+    let west = Side::new();
     for (side, topic) in [
         (&east, "east"),
         (&west, "west"),
@@ -489,7 +493,8 @@ fn links_in_both_directions_make_no_loop() {
 
 #[test]
 fn the_rest_api_runs_a_link_from_creation_to_failover() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     for topic in ["a", "b"] {
         source.good(&format!("topic create {topic} -p 1"));
         source.write(topic, "1 2");
@@ -536,7 +541,9 @@ fn the_rest_api_runs_a_link_from_creation_to_failover() {
 
 #[test]
 fn a_new_source_or_login_is_tried_before_it_is_saved() {
-    let (source, mirror, [unused, ..]) = (Side::new(), Side::new(), free_ports());
+    let source = Side::new();
+    let mirror = Side::new();
+    let [unused, ..] = free_ports();
     let http = Http::to("http", mirror.broker());
     let at = |port: u16| json!({"source": format!("127.0.0.1:{port}")});
     let mut with_login = at(source.port);
@@ -575,7 +582,9 @@ fn a_new_source_or_login_is_tried_before_it_is_saved() {
 
 #[test]
 fn a_link_copies_the_tenant_that_it_connects_to_and_names_the_others() {
-    let ([shop, ..], site, mirror) = (free_ports(), Site::new(PROGRAM), Side::new());
+    let [shop, ..] = free_ports();
+    let site = Site::new(PROGRAM);
+    let mirror = Side::new();
     let listener = "listeners.shop.advertise=node listeners.shop.tenant=shop";
     let source = site.start(0, &format!("{listener} listeners.shop.port={shop}"));
     let own = source.node.port();

@@ -132,8 +132,10 @@ fn groups_and_transactions_are_counted() {
     is("groups", "Empty", 1.0);
     is("group_members", "", 0.0);
 
-    let (mut client, to) = (client(broker.core), TopicPartition::new("orders", 0));
-    let (long, config) = (Duration::from_mins(10), ProducerConfig::default);
+    let mut client = client(broker.core);
+    let to = TopicPartition::new("orders", 0);
+    let long = Duration::from_mins(10);
+    let config = ProducerConfig::default;
     let mut producer = client.transactional_producer("a", long, config()).unwrap();
     for commits in [true, true, false] {
         producer.begin().unwrap();

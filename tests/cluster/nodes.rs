@@ -114,7 +114,8 @@ fn a_cluster_grows_and_shrinks() {
     good(alone.core, &["topic", "produce", "lines"], b"a\nb\nc");
     alone.stop();
     let first = start(0, false);
-    let (second, third) = (start(1, false), start(2, false));
+    let second = start(1, false);
+    let third = start(2, false);
     // It has no `node.id`, and keeps the number that it was given.
     third.stop();
     let third = start(2, false);
@@ -177,7 +178,9 @@ pub(crate) fn listed(broker: &Broker, column: usize) -> Vec<String> {
 fn an_operator_takes_work_from_nodes() {
     // Proves maintenance and its end, that a node which is dead for good can be removed, and what
     // `node list` and the metrics show meanwhile.
-    let (role, state, leader_count) = (1, 2, 5);
+    let role = 1;
+    let state = 2;
+    let leader_count = 5;
     let site = Site::without_services();
     let [one, two, dead] = start_all(&site);
     let run = |line: &str| good(one.core, &line.split(' ').collect::<Vec<_>>(), b"").out;
@@ -247,7 +250,8 @@ fn a_node_that_was_replaced_ends() {
     old.kill();
     let address = |port: u16| format!("localhost:{port}");
     let [new, ..] = free_ports();
-    let (own, seed) = (address(new), address(site.addresses(0).peers.port()));
+    let own = address(new);
+    let seed = address(site.addresses(0).peers.port());
     let settings = [
         ("STREAMBUS_NODE__ID", "2"),
         ("STREAMBUS_CLUSTER__ADDRESS", &*own),
@@ -559,7 +563,8 @@ fn the_directory_of_another_cluster_ends_the_start() {
 fn others_name_a_node_that_listens_on_all_addresses_by_its_cluster_address() {
     let home = tempfile::tempdir().unwrap();
     let [first, second, _] = free_ports();
-    let (seed, own) = (format!("127.0.0.1:{first}"), format!("127.0.0.2:{second}"));
+    let seed = format!("127.0.0.1:{first}");
+    let own = format!("127.0.0.2:{second}");
     let first = Broker::start(
         &home.path().join("0"),
         &[("STREAMBUS_CLUSTER__ADDRESS", &seed)],

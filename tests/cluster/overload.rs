@@ -134,7 +134,8 @@ fn flood_of_connections_leaves_memory_and_descriptors_flat() {
         // An answer: each of them has its place.
         wire.ask(&MetadataRequest::default(), 1, |_| ());
     }
-    let (memory, files) = (resident_at_rest(broker.id()), descriptors(broker.id()));
+    let memory = resident_at_rest(broker.id());
+    let files = descriptors(broker.id());
     for round in 0..20 {
         let flood: Vec<Wire> = (0..100).map(|_| Wire::connect(broker.core)).collect();
         for mut wire in flood {

@@ -35,7 +35,8 @@ fn positive(value: &Value) -> bool {
 fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(&home.path().join("data"), &[]);
-    let (bootstrap, admin) = (broker.core, broker.admin);
+    let bootstrap = broker.core;
+    let admin = broker.admin;
     let words = format!(
         "run end-to-end --bootstrap {bootstrap} --admin {admin} --duration 1s --rate 200 \
          --warm-up 0 --warm-up-max 200ms --watch-disk --json report.json --html report.html"
@@ -64,7 +65,8 @@ fn a_run_reports_latencies_costs_and_stages_and_leaves_nothing_behind() {
 fn a_comparison_of_two_listeners_has_a_ratio() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
-    let (core, node) = (broker.core, broker.node);
+    let core = broker.core;
+    let node = broker.node;
     let words =
         format!("compare {core} {node} --scenario high-throughput --pairs 2 --no-probe {BY_BYTES}");
     let report = perf(home.path(), &words);
@@ -104,7 +106,8 @@ fn groups_transactions_backlogs_and_backgrounds_are_verified() {
 
 #[test]
 fn tiered_scenarios_read_from_the_store_and_are_skipped_without_one() {
-    let (home, store) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let home = tempfile::tempdir().unwrap();
+    let store = tempfile::tempdir().unwrap();
     let words = "suite --scenario tiered-replay --scenario beside-tiers --scenario tiered-history \
                  --fill 4MB --bytes-max 30MB --rate 200 --warm-up 0 --duration 2s --no-probe \
                  --start streambus,node.cores=1";
@@ -119,7 +122,8 @@ fn tiered_scenarios_read_from_the_store_and_are_skipped_without_one() {
         store.path().display()
     );
     let report = perf(home.path(), &format!("{words},{tiering}"));
-    let (replay, beside) = (&report["runs"][0], &report["runs"][1]);
+    let replay = &report["runs"][0];
+    let beside = &report["runs"][1];
     assert!(positive(&replay["verified_records"]), "{replay}");
     assert!(positive(&replay["figures"]["offload_seconds"]), "{replay}");
     for name in [
@@ -164,10 +168,8 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
     let broker = Broker::start(home.path(), &[]);
     let is_recognized = |is_machine: bool, seconds: u64| {
         let produced = || counter(&scrape(broker.admin), "streambus_produce_records_total");
-        let (before, words) = (
-            produced(),
-            "run request-latency --rate 100 --warm-up 0 --duration 1h",
-        );
+        let before = produced();
+        let words = "run request-latency --rate 100 --warm-up 0 --duration 1h";
         let mut run = spawn(&format!(
             "{words} --bytes-max 500KB --no-probe --format json -b {}",
             broker.core
@@ -181,7 +183,8 @@ fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not()
         let ms = |stall: &Value, name: &str| stall[name].as_f64().unwrap();
         let mut stalls = report["runs"][0]["stalls"].as_array().unwrap().iter();
         let fits = |one: &Value| {
-            let (length, paused) = (ms(one, "ms"), ms(one, "paused_ms"));
+            let length = ms(one, "ms");
+            let paused = ms(one, "paused_ms");
             let is_explained = if is_machine {
                 paused > 900.0
             } else {
@@ -328,7 +331,8 @@ fn run_with_released_agent(variable: &str, is_outdated: bool) {
     let mut agent = Running(command.stdout(Stdio::piped()).spawn().unwrap());
     let mut lines = BufReader::new(agent.0.stdout.take().unwrap()).lines();
     let said = lines.next().unwrap().unwrap();
-    let (bootstrap, address) = (broker.core, said.rsplit(' ').next().unwrap());
+    let bootstrap = broker.core;
+    let address = said.rsplit(' ').next().unwrap();
     let words = format!("run end-to-end --rate 100 --no-probe -b {bootstrap} --agent {address}");
     let report = perf(home.path(), &format!("{words} --duration 500ms"));
     assert!(positive(&report["runs"][0]["verified_records"]), "{report}");
@@ -341,10 +345,8 @@ fn an_agent_sends_the_load_and_an_interrupted_run_deletes_its_topic() {
     let home = tempfile::tempdir().unwrap();
     let broker = Broker::start(home.path(), &[]);
     let mut agent = spawn("agent --listen 127.0.0.1:0");
-    let (mut said, mut output) = (
-        String::new(),
-        BufReader::new(agent.0.stdout.take().unwrap()),
-    );
+    let mut said = String::new();
+    let mut output = BufReader::new(agent.0.stdout.take().unwrap());
     output.read_line(&mut said).unwrap();
     let address = said.trim().rsplit(' ').next().unwrap();
     let bootstrap = broker.core;

@@ -36,7 +36,8 @@ fn adopted_files_survive_power_failures_of_ext4_and_xfs() {
         let Some(volume) = or_skip("adopted_files_survive_power_failures", volume) else {
             return;
         };
-        let (to, acknowledged) = (TopicPartition::new("bulk", 0), AtomicU64::new(0));
+        let to = TopicPartition::new("bulk", 0);
+        let acknowledged = AtomicU64::new(0);
         let mut broker = Broker::start(&volume.path(), &SETTINGS);
         connect(&broker).create_topic("bulk", 1, 1).unwrap();
         eventually("the lane has a manifest of version 5", || {
@@ -44,7 +45,8 @@ fn adopted_files_survive_power_failures_of_ext4_and_xfs() {
         });
         // A file takes 15 batches, so the failures meet different steps of an adoption.
         for batches in [45, 30, 31, 32, 38] {
-            let (mut client, goal) = (connect(&broker), acknowledged.load(SeqCst) + batches);
+            let mut client = connect(&broker);
+            let goal = acknowledged.load(SeqCst) + batches;
             client.wait_for_topic("bulk").unwrap();
             std::thread::scope(|scope| {
                 scope.spawn(|| produce_until_the_end(client, &to, &acknowledged));

@@ -95,10 +95,8 @@ impl Scene {
 
     #[track_caller]
     fn deletion(&self, topic: &str) -> Value {
-        let (route, command) = (
-            format!("DELETE /topics/{topic}"),
-            format!("topic delete {topic}"),
-        );
+        let route = format!("DELETE /topics/{topic}");
+        let command = format!("topic delete {topic}");
         self.preview(&route, &Value::Null, &command)
     }
 
@@ -264,7 +262,8 @@ fn each_removal_says_what_goes_and_leaves_it() {
     let scene = Scene::start(
         "security.authorize=true security.super_users=User:ANONYMOUS admin.anonymous=change",
     );
-    let (http, none) = (&scene.http, &Value::Null);
+    let http = &scene.http;
+    let none = &Value::Null;
     scene.add_query();
     scene.good("group seek g --topic t --to 300");
     scene.good("tenant create shop");

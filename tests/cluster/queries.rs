@@ -93,7 +93,8 @@ pub(crate) fn committed(client: &mut Client, topic: &str) -> Vec<Value> {
 /// Waits for as many rows as are expected, and compares them.
 #[track_caller]
 fn await_rows(broker: &Broker, topic: &str, expected: &Value) {
-    let (mut client, mut rows) = (client(broker.core), Vec::new());
+    let mut client = client(broker.core);
+    let mut rows = Vec::new();
     eventually(&format!("{topic} has {expected}"), || {
         rows = committed(&mut client, topic);
         rows.len() >= expected.as_array().unwrap().len()
@@ -102,7 +103,8 @@ fn await_rows(broker: &Broker, topic: &str, expected: &Value) {
 }
 
 fn await_rejected(broker: &Broker) -> Vec<Value> {
-    let (mut client, mut rows) = (client(broker.core), Vec::new());
+    let mut client = client(broker.core);
+    let mut rows = Vec::new();
     eventually("the side topic has a record", || {
         rows = committed(&mut client, "_query.q.rejected");
         !rows.is_empty()
@@ -123,10 +125,8 @@ fn a_replaced_query_keeps_its_position_and_its_open_windows() {
     produce(&broker, rows([1_000, 11_000]));
     create(&broker, COUNTED, &[]);
     await_rows(&broker, "out", &json!([{"k": "a", "n": 1}]));
-    let (longer, scaled) = (
-        COUNTED.replace("10 sec", "20 sec"),
-        COUNTED.replace("(*)", "(*) * 100"),
-    );
+    let longer = COUNTED.replace("10 sec", "20 sec");
+    let scaled = COUNTED.replace("(*)", "(*) * 100");
     assert!(
         refused(&broker, &["query", "replace", "q", "--sql", &longer]).contains("other windows")
     );
@@ -535,7 +535,8 @@ fn routes_manage_queries_and_send_rows() {
 #[test]
 fn running_readers_find_a_schema_that_was_missing() {
     const SCHEMA: &[u8] = br#"{"type":"record","name":"R","fields":[{"name":"v","type":"int"}]}"#;
-    let (site, home) = (Site::new(PROGRAM), tempfile::tempdir().unwrap());
+    let site = Site::new(PROGRAM);
+    let home = tempfile::tempdir().unwrap();
     let broker = prepared(&site, "");
     let registry = format!("--registry={}/registry", broker.admin);
     // Schema 1, with v = 2.

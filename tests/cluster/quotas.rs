@@ -188,7 +188,8 @@ fn the_time_of_requests_is_paid_by_pauses() {
         broker.core,
         "quota set --client-id test --request-percentage 0.0001",
     );
-    let (mut wire, request) = (Wire::connect(broker.core), MetadataRequest::default());
+    let mut wire = Wire::connect(broker.core);
+    let request = MetadataRequest::default();
     wire.ask(&request, 12, |_| ());
     assert!(wire.ask(&request, 12, |answer| answer.throttle_time_ms) > 0);
     done(broker.core, "quota delete --client-id test");

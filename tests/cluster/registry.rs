@@ -184,7 +184,8 @@ fn a_copy_of_the_topic_is_a_copy_of_the_registry() {
     copier.create_topic("_schemas", 1, 1).unwrap();
     let producer =
         copier.transactional_producer("copy", Duration::from_mins(1), ProducerConfig::default());
-    let (mut producer, partition) = (producer.unwrap(), TopicPartition::new("_schemas", 0));
+    let mut producer = producer.unwrap();
+    let partition = TopicPartition::new("_schemas", 0);
     for subject in ["\"aborted\"", "\"a\""] {
         producer.begin().unwrap();
         for record in records(&source) {
@@ -226,7 +227,8 @@ fn a_copy_of_the_topic_is_a_copy_of_the_registry() {
 
 #[test]
 fn the_registry_gets_a_port_of_its_own() {
-    let (site, [port, ..]) = (Site::new(PROGRAM), free_ports());
+    let site = Site::new(PROGRAM);
+    let [port, ..] = free_ports();
     let own = SocketAddr::from(([127, 0, 0, 1], port));
     let address = own.to_string();
     let settings = &*format!("registry.address={address}");

@@ -169,7 +169,8 @@ fn a_replay_keeps_records_partitions_and_gaps() {
 fn one_partition_shows_the_merged_order_of_committed_records() {
     let market = Market::with_trades_and_quotes();
     let mut client = client(market.address());
-    let (quotes, timeout) = (TopicPartition::new("quotes", 0), Duration::from_mins(5));
+    let quotes = TopicPartition::new("quotes", 0);
+    let timeout = Duration::from_mins(5);
     let mut writer = client
         .transactional_producer("x", timeout, ProducerConfig::default())
         .unwrap();
@@ -240,7 +241,8 @@ fn a_replay_that_cannot_work_writes_nothing() {
 
 #[test]
 fn a_frozen_target_loses_no_record_and_shows_in_the_report() {
-    let (source, target) = (Market::new(), Market::new());
+    let source = Market::new();
+    let target = Market::new();
     source.good("topic create t -p 2");
     let values: Vec<_> = (0..400).map(|number| number.to_string()).collect();
     let records = (0..).zip(&values);
@@ -275,7 +277,8 @@ fn a_frozen_target_loses_no_record_and_shows_in_the_report() {
 
 #[test]
 fn a_replay_ends_at_ctrl_c_or_its_timeout_while_the_source_is_frozen() {
-    let (source, target) = (Market::with_a_pause_and_a_bulk(), Market::new());
+    let source = Market::with_a_pause_and_a_bulk();
+    let target = Market::new();
     let line = format!("topic replay t --target {}", target.address());
     let patient = source.begin(&format!("{line} --into a --timeout 1h"));
     let hasty = source.begin(&format!("{line} --into b --timeout 5"));

@@ -45,7 +45,8 @@ fn a_restored_node_costs_no_acknowledged_record() {
             let wait = ["cluster", "health", "--watch", "--exit-when-healthy"];
             good(nodes[1].core, &wait, b"");
         };
-        let (directory, copy) = (site.data(restored), site.path("copy"));
+        let directory = site.data(restored);
+        let copy = site.path("copy");
         write();
         snapshot(&nodes[restored], &directory, &copy);
         write();

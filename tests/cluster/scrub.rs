@@ -158,7 +158,8 @@ fn damage_under_a_running_broker_is_reported_and_costs_only_its_own_bytes() {
     // metrics, the log and the command line name it, and the node stays live and ready. A fetch of
     // those bytes fails for that partition; earlier records and the other partition are served.
     let home = tempfile::tempdir().unwrap();
-    let (data, log) = (home.path().join("data"), home.path().join("log"));
+    let data = home.path().join("data");
+    let log = home.path().join("log");
     let settings = [
         ("STREAMBUS_STORAGE__MEMTABLE_BYTES", "1048576"),
         ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304"),

@@ -77,7 +77,8 @@ fn produce(client: &mut Client, topic: &str, value: &[u8]) -> Result<(), ClientE
 
 /// The values in the first partition of a topic.
 fn consume(client: &mut Client, topic: &str) -> Vec<Vec<u8>> {
-    let (mut consumer, mut values) = (client.consumer(ConsumerConfig::default()), Vec::new());
+    let mut consumer = client.consumer(ConsumerConfig::default());
+    let mut values = Vec::new();
     consumer.assign(TopicPartition::new(topic, 0), Start::Earliest);
     while !consumer.at_end() {
         consumer

@@ -140,7 +140,8 @@ fn settings_of_the_broker_have_their_effect() {
             ("STREAMBUS_TOPICS__DELETE_TOPIC_ENABLE", "false"),
         ],
     );
-    let (mut plain, mut other) = (Wire::connect(plain.core), Wire::connect(other.core));
+    let mut plain = Wire::connect(plain.core);
+    let mut other = Wire::connect(other.core);
     assert_eq!(named(&mut plain, "named"), (0, 1));
     assert_eq!(named(&mut other, "named"), (UNKNOWN_TOPIC_OR_PARTITION, 0));
     assert_eq!(created_by_default(&mut plain, "made"), 0);

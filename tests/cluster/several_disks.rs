@@ -39,10 +39,8 @@ fn a_node_outlives_its_disk_which_then_returns_or_is_healed() {
     let Some(volume) = or_skip("a failed disk", Volume::xfs(320 << 20)) else {
         return;
     };
-    let (site, second) = (
-        Site::new(PROGRAM),
-        volume.path().join("data").display().to_string(),
-    );
+    let site = Site::new(PROGRAM);
+    let second = volume.path().join("data").display().to_string();
     let two = format!("{SMALL} data.dirs={},{second}", site.data(0).display());
     let [first, other, _third] =
         together(|node| site.member(node, if node == 0 { &two } else { SMALL }));
@@ -141,7 +139,8 @@ fn a_drain_fails_if_its_copies_lose_their_source() {
     first.stop();
     std::fs::rename(site.path("unmounted"), &second).unwrap();
     let _first = site.member(0, &two);
-    let (named, verdict) = (format!("lines-0 in {second}"), ["cluster", "health"]);
+    let named = format!("lines-0 in {second}");
+    let verdict = ["cluster", "health"];
     eventually("health names it", || {
         run(broker, &verdict, b"").out.contains(&named)
     });

@@ -299,9 +299,11 @@ fn a_stop_under_load_ends_soon_after_the_last_answer() {
     let (last_answer, ended) = std::thread::scope(|scope| {
         let senders: Vec<_> = (0..8)
             .map(|sender| {
-                let (address, answered) = (broker.node, &answered);
+                let address = broker.node;
+                let answered = &answered;
                 scope.spawn(move || {
-                    let (mut wire, batch) = (Wire::connect(address), batch());
+                    let mut wire = Wire::connect(address);
+                    let batch = batch();
                     let request = produced("busy", &[sender % 4], -1, &batch);
                     let mut last = Instant::now();
                     while wire.send(&request, PRODUCE).is_ok() && wire.receive().is_some() {
@@ -360,7 +362,8 @@ fn a_stuck_core_does_not_keep_the_process() {
     // drain is over and the core has been silent for so long that it counts as stalled, with a line
     // that says so and exit code 1.
     let home = tempfile::tempdir().unwrap();
-    let (data, log) = (home.path().join("data"), home.path().join("log"));
+    let data = home.path().join("data");
+    let log = home.path().join("log");
     let settings = [
         (crate::process::STUCK, "1"),
         ("STREAMBUS_SHUTDOWN__DRAIN_TIMEOUT_MS", "1000"),

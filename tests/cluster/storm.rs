@@ -93,7 +93,8 @@ fn no_old_generation_commits_in_a_storm_of_rebalances() {
         &[("STREAMBUS_GROUPS__INITIAL_REBALANCE_DELAY_MS", "0")],
     );
     prepare(&broker, 1, &["g"]);
-    let (address, commits) = (broker.core, Commits::default());
+    let address = broker.core;
+    let commits = Commits::default();
     std::thread::scope(|scope| {
         for _ in 0..4 {
             scope.spawn(|| come_and_go(address, &commits));

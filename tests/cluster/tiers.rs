@@ -224,12 +224,14 @@ fn the_status_shows_both_tiers_and_what_waits() {
 
 #[test]
 fn objects_are_encrypted_and_keys_rotate() {
-    let (site, keyed) = (Site::new(PROGRAM), "tiering.key_file=@keys");
+    let site = Site::new(PROGRAM);
+    let keyed = "tiering.key_file=@keys";
     let [old, new] = ["1a", "2b"].map(|digits| digits.repeat(32));
     for (name, key) in [("keys", &old), ("old.key", &old), ("new.key", &new)] {
         fs::write(site.path(name), key).unwrap();
     }
-    let (node, mut end) = (TierNode::filled(&site, keyed), 100);
+    let node = TierNode::filled(&site, keyed);
+    let mut end = 100;
     fs::write(site.path("keys"), format!("{new}\n{old}\n")).unwrap();
     eventually("new files have the new key", || {
         node.upload("t", end..end + 1);
@@ -319,7 +321,8 @@ fn a_store_that_cannot_be_used_ends_the_start() {
 #[test]
 fn the_status_needs_only_describe_and_names_partitions_without_a_leader() {
     let bed = Bed::start(PROGRAM, &store("old"));
-    let (admin, ann) = (bed.admin(), bed.add_user("ann"));
+    let admin = bed.admin();
+    let ann = bed.add_user("ann");
     admin.good(&format!(
         "topic create open -p 6 --replication-factor 1 {TIERED}"
     ));

@@ -113,7 +113,8 @@ impl Load {
     fn read(&self, mut client: Client) -> usize {
         let config = ConsumerConfig::default();
         let mut member = client.group_consumer("readers", &["load"], Start::Earliest, config);
-        let (mut seen, mut next) = (BTreeSet::new(), BTreeMap::new());
+        let mut seen = BTreeSet::new();
+        let mut next = BTreeMap::new();
         while !self.stops_reading.load(SeqCst) {
             let polled = member.poll(&mut |partition, _, record| {
                 assert_eq!(text(record.value), record.offset.to_string());
@@ -148,7 +149,8 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
         nodes.start(node, program);
         load.await_progress();
     };
-    let (mut client, payments) = (nodes.client(), TopicPartition::new("payments", 0));
+    let mut client = nodes.client();
+    let payments = TopicPartition::new("payments", 0);
     // Its last record waits in the producer until the commit.
     let config = ProducerConfig {
         delivery_timeout_ms: LONG.as_secs() * 1_000,
@@ -182,7 +184,8 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
     for program in [released, own] {
         (0..3).for_each(|node| restart(nodes, node, program));
     }
-    let (done, newest) = (finalize(nodes), Versions::OWN.newest);
+    let done = finalize(nodes);
+    let newest = Versions::OWN.newest;
     assert!(
         done.contains(&format!("the cluster has version {newest}")),
         "{done}"
@@ -248,7 +251,8 @@ fn prove<U: Upgraded>(variable: &str, newest: u8, found: fn(&Path) -> U) {
     let load = &Load::default();
     let (written, all) = thread::scope(|scope| {
         let guard = LoadGuard(load);
-        let (writing, reading) = (nodes.client(), nodes.client());
+        let writing = nodes.client();
+        let reading = nodes.client();
         let writer = scope.spawn(|| load.write(writing));
         let reader = scope.spawn(|| load.read(reading));
         upgrade(nodes, released, known, load);

@@ -67,7 +67,6 @@ fn produced(wire: &mut Wire, topic: &str, codec: Codec, values: &[Option<&[u8]>]
     answer.unwrap()
 }
 
-#[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn a_bad_record_is_refused_with_its_index_and_the_reason() {
     let site = Site::new(PROGRAM);
@@ -87,7 +86,8 @@ fn a_bad_record_is_refused_with_its_index_and_the_reason() {
         INVALID_RECORD
     );
     let prefix = register(&broker, "orders-value", "AVRO", ORDER);
-    let (sound, cut) = ([&prefix[..], &[2]].concat(), prefix);
+    let sound = [&prefix[..], &[2]].concat();
+    let cut = prefix;
     let foreign = register(&broker, "other-value", "AVRO", "\"int\"");
     let mixed: [Option<&[u8]>; 6] = [
         Some(&sound[..]),
@@ -173,7 +173,8 @@ fn validation_follows_contexts_strategies_and_deletes() {
         ]
         .concat()
     };
-    let (sound, bad) = (list("\"a\""), list("\"b\""));
+    let sound = list("\"a\"");
+    let bad = list("\"b\"");
     assert_eq!(produced(wire, "lists", Codec::Lz4, &[Some(&sound)]).code, 0);
     let answer = produced(wire, "lists", Codec::None, &[Some(&sound), Some(&bad)]);
     assert!(
@@ -215,7 +216,6 @@ fn without_a_registry_a_producer_retries_and_keeps_its_order() {
     assert_eq!([code(1), code(0), code(1)], [NOT_LEADER_OR_FOLLOWER, 0, 0]);
 }
 
-#[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn produce_encodes_json_and_consume_decodes_it() {
     let site = Site::new(PROGRAM);

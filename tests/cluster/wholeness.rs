@@ -17,10 +17,8 @@ const GROUPS: usize = 12;
 fn add_groups(user: &User<'_>) {
     user.good("topic create orders -p 1 -r 3");
     user.feed("topic produce orders", "lamp\nsofa");
-    let (mut client, offsets) = (
-        user.client(),
-        [(TopicPartition::new("orders", 0), Offset(1))].into(),
-    );
+    let mut client = user.client();
+    let offsets = [(TopicPartition::new("orders", 0), Offset(1))].into();
     for group in 0..GROUPS {
         client
             .set_committed_offsets(&format!("g{group}"), &offsets)
@@ -58,7 +56,8 @@ fn lists_name_what_an_absent_node_has_and_a_backup_waits_for_it() {
         PROGRAM,
         "groups.offsets_topic_replication_factor=1 transactions.state_log_replication_factor=1",
     );
-    let (admin, tenant) = (bed.admin(), bed.tenant());
+    let admin = bed.admin();
+    let tenant = bed.tenant();
     add_groups(&admin);
     add_groups(&tenant);
     admin.good("topic create lone -p 3 -r 1");
@@ -66,10 +65,8 @@ fn lists_name_what_an_absent_node_has_and_a_backup_waits_for_it() {
     // The admin sees the topics of the coordinators, and the tenant does not.
     check_gaps(&mut admin.client());
     check_gaps(&mut tenant.client());
-    let (mut client, lone) = (
-        admin.client(),
-        [0, 1, 2].map(|index| TopicPartition::new("lone", index)),
-    );
+    let mut client = admin.client();
+    let lone = [0, 1, 2].map(|index| TopicPartition::new("lone", index));
     client.set_patience(Duration::from_secs(2));
     let (ranges, gaps) = client.log_ranges(&lone, ReadCommitted).partial();
     assert_eq!(

@@ -207,7 +207,8 @@ impl Bed {
         let user = self.user(login);
         for node in self.nodes() {
             // A login that comes too early would count as a failed one.
-            let (http, line) = (self.admin().on(node).http(), line.replacen("PUT", "GET", 1));
+            let http = self.admin().on(node).http();
+            let line = line.replacen("PUT", "GET", 1);
             eventually(&line, || http.call(&line, &Value::Null).0 == 200);
         }
         user
@@ -216,7 +217,8 @@ impl Bed {
     /// Creates a tenant of the manual's tier Standard, and returns its admin `ID/boss`. `flags` of
     /// `tenant update` change its quotas.
     pub fn add_tenant(&self, id: &str, flags: &str) -> User<'_> {
-        let (admin, tier) = (self.admin(), standard_tier());
+        let admin = self.admin();
+        let tier = standard_tier();
         admin.good(&format!("tenant create {id} --admin=boss {tier}"));
         if !flags.is_empty() {
             admin.good(&format!("tenant update {id} {flags}"));
@@ -297,9 +299,12 @@ impl User<'_> {
 
     /// The file of a profile with the addresses and the login.
     pub fn profile(&self) -> PathBuf {
-        let (site, node, login) = (&self.bed.site, self.node(), &self.login);
+        let site = &self.bed.site;
+        let node = self.node();
+        let login = &self.login;
         let path = site.path(&format!("{}-on-{node}.profile", escaped(login)));
-        let (bootstrap, admin) = (self.bootstrap(), site.addresses(node).admin);
+        let bootstrap = self.bootstrap();
+        let admin = site.addresses(node).admin;
         let text = format!(
             "bootstrap = {bootstrap:?}\nregistry = \"https://{admin}/registry\"\n\
              ca_file = \"ca.pem\"\nuser = {login:?}\npassword_file = \"admin.password\"\n"

@@ -131,7 +131,8 @@ impl Http {
     /// The status and the text of an answer. Without a whole answer, they are 0 and the reason.
     pub fn text(&self, line: &str, body: &Value) -> (u16, String) {
         let answer = self.send(line, body).and_then(|answer| {
-            let (status, mut bytes) = (answer.status().as_u16(), Vec::new());
+            let status = answer.status().as_u16();
+            let mut bytes = Vec::new();
             answer.into_body().into_reader().read_to_end(&mut bytes)?;
             Ok((status, String::from_utf8_lossy(&bytes).into_owned()))
         });
@@ -182,7 +183,8 @@ impl Http {
     #[track_caller]
     pub fn events(&self, path: &str) -> EventStream {
         let answer = self.send(&format!("GET {path}"), &Value::Null).unwrap();
-        let (status, mut body) = (answer.status(), answer.into_body());
+        let status = answer.status();
+        let mut body = answer.into_body();
         assert_eq!(status, 200, "{path}: {:?}", body.read_to_string());
         EventStream(BufReader::new(body.into_reader()).lines())
     }

@@ -55,8 +55,10 @@ pub fn be_the_broker_if_asked() {
                 .unwrap()
                 .address
         };
-        let (admin, polls) = (ready.admin.unwrap(), serve_polls());
-        let (core, node) = (address("core"), address("node"));
+        let admin = ready.admin.unwrap();
+        let polls = serve_polls();
+        let core = address("core");
+        let node = address("node");
         // As `streambus start` says it. The test runner has begun a line.
         println!("\n  io {}", chosen_backend());
         println!("  polls {polls}\n  kafka {core} (core,\n  kafka {node} (node,\n  admin {admin}");
@@ -317,7 +319,8 @@ impl Broker {
 
     /// The lines that it prints from now on. Call this once.
     pub fn output_lines(&mut self) -> std::sync::mpsc::Receiver<String> {
-        let (output, (sender, lines)) = (self.output.take().unwrap(), std::sync::mpsc::channel());
+        let output = self.output.take().unwrap();
+        let (sender, lines) = std::sync::mpsc::channel();
         let mut read = output.lines().map_while(Result::ok);
         std::thread::spawn(move || read.try_for_each(|line| sender.send(line)));
         lines

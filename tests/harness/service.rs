@@ -94,7 +94,8 @@ async fn write_and_read(
         ..ConsumerConfig::default()
     };
     let mut consumer = client.group_consumer(topic, &[topic], Start::Earliest, config);
-    let (mut offsets, mut equal) = (BTreeMap::new(), 0);
+    let mut offsets = BTreeMap::new();
+    let mut equal = 0;
     while offsets.len() < count {
         consumer
             .poll(&mut |partition, _, record| {

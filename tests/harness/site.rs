@@ -163,7 +163,8 @@ impl Site {
     /// The settings of a member of the cluster that the nodes 0 to 2 found.
     pub fn membership(&self, node: usize) -> String {
         let address = |node| format!("localhost:{}", self.addresses(node).peers.port());
-        let (own, seeds) = (address(node), [0, 1, 2].map(address).join(","));
+        let own = address(node);
+        let seeds = [0, 1, 2].map(address).join(",");
         format!("node.id={node} cluster.address={own} cluster.seeds={seeds}")
     }
 
@@ -218,7 +219,8 @@ impl Site {
     }
 
     pub(crate) fn log_in(&self, bootstrap: &str, user: &str) -> Client {
-        let (security, mut client) = (self.tls().with_login(scram(user)), None);
+        let security = self.tls().with_login(scram(user));
+        let mut client = None;
         eventually(&format!("{user} logs in"), || {
             let config = ClientConfig::default();
             client = Client::connect_securely(bootstrap, config, security.clone()).ok();

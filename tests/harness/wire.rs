@@ -73,7 +73,8 @@ impl<S: Read + Write> Wire<S> {
 
     /// Logs in with a delegation token. Returns the error code and the lifetime of the session.
     pub fn log_in_with_token(&mut self, id: &str, hmac: &[u8]) -> (i16, i64) {
-        let (hash, mechanism) = (Hash::Sha256, "SCRAM-SHA-256".into());
+        let hash = Hash::Sha256;
+        let mechanism = "SCRAM-SHA-256".into();
         assert_eq!(
             self.ask(&SaslHandshakeRequest { mechanism }, 1, |it| it.error_code),
             0
@@ -90,10 +91,8 @@ impl<S: Read + Write> Wire<S> {
         let [nonce, salt, rounds] = challenge.split(',').collect::<Vec<_>>()[..] else {
             return outcome;
         };
-        let (salt, rounds) = (
-            STANDARD.decode(&salt[2..]).unwrap(),
-            rounds[2..].parse().unwrap(),
-        );
+        let salt = STANDARD.decode(&salt[2..]).unwrap();
+        let rounds = rounds[2..].parse().unwrap();
         let salted = hash.salted(STANDARD.encode(hmac).as_bytes(), &salt, rounds);
         let stored = Credential::of_salted(hash, &salted, salt, rounds).stored_key;
         let signature = hash.sign(

@@ -206,7 +206,8 @@ fn consume(
     count: usize,
 ) -> Vec<ExpectedRecord> {
     consumer.assign(from).unwrap();
-    let (mut found, deadline) = (Vec::new(), Instant::now() + DEADLINE);
+    let mut found = Vec::new();
+    let deadline = Instant::now() + DEADLINE;
     while found.len() < count {
         assert!(Instant::now() < deadline, "{} of {count} came", found.len());
         let Some(message) = consumer.poll(Duration::from_millis(200)) else {
@@ -363,7 +364,8 @@ fn a_consumer_that_wants_as_much_as_a_partition_may_give_is_served_at_once() {
         .unwrap();
     consumer.assign(&from).unwrap();
     // All of the 24 MiB except what the last fetches wait for.
-    let (wanted, mut bytes) = (20 << 20, 0);
+    let wanted = 20 << 20;
+    let mut bytes = 0;
     let began = Instant::now();
     while bytes < wanted {
         assert!(began.elapsed() < DEADLINE, "{bytes} of {wanted} bytes came");

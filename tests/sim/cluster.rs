@@ -170,7 +170,8 @@ impl Node {
     /// Whether it needs no other node that runs already.
     pub fn is_founder(&self) -> bool {
         let config = self.config.borrow();
-        let (address, seeds) = (&config.cluster.address, &config.cluster.seeds.0);
+        let address = &config.cluster.address;
+        let seeds = &config.cluster.seeds.0;
         address.as_ref().is_none_or(|own| seeds.contains(own))
     }
 
@@ -217,12 +218,11 @@ impl Node {
     pub fn account_to(&self, ledger: Arc<Mutex<Ledger>>) {
         let host = self.host.0;
         let watch: LaneWatch = Arc::new(move |image, number, lane, is_opened| {
-            let (place, mut ledger) = (
-                (host, number),
-                ledger.lock().expect("nobody panics with it"),
-            );
+            let place = (host, number);
+            let mut ledger = ledger.lock().expect("nobody panics with it");
             let logs = lane.partitions().into_iter().filter_map(|key| {
-                let (topic, partition) = (key.topic, key.index);
+                let topic = key.topic;
+                let partition = key.index;
                 let mut ends = held_ends(lane, key)?;
                 // A seal shows before the second log is durable. Until then, the first log counts.
                 if ends.durable_end < ends.end {
@@ -239,7 +239,8 @@ impl Node {
                 return ledger.opened(place, logs);
             }
             for log in ledger.logs(place) {
-                let (topic, index) = (log.topic, log.partition);
+                let topic = log.topic;
+                let index = log.partition;
                 let head = image.tier_head(PartitionKey { topic, index });
                 ledger.stored(log, image.index().0, head.start..head.end);
             }
@@ -267,7 +268,8 @@ impl Node {
     pub fn start(&self) {
         self.starts.update(|starts| starts + 1);
         let config = self.config.borrow().clone();
-        let (cores, versions) = (config.node.cores, self.versions.get());
+        let cores = config.node.cores;
+        let versions = self.versions.get();
         let health = Arc::new(Health::new(cores));
         let beginning = Rc::new(NodeStart::default());
         let registry = Registry::new();
@@ -279,8 +281,10 @@ impl Node {
         );
         let images = Arc::clone(&self.images);
         let body = move |context: CoreContext<AnyAsk, AnyAnswer>| {
-            let (config, beginning) = (config.clone(), Rc::clone(&beginning));
-            let (shared, images) = (shared.clone(), Arc::clone(&images));
+            let config = config.clone();
+            let beginning = Rc::clone(&beginning);
+            let shared = shared.clone();
+            let images = Arc::clone(&images);
             async move {
                 if context.core.0 == 0 {
                     begin(config, versions, shared, images, &beginning).await;

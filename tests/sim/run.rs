@@ -51,7 +51,8 @@ impl Outcome {
     /// Everything that a person needs to go on, the seed first and last.
     pub fn story(&self) -> String {
         use std::fmt::Write;
-        let (seed, verdict) = (self.seed, if self.is_sound() { "passed" } else { "failed" });
+        let seed = self.seed;
+        let verdict = if self.is_sound() { "passed" } else { "failed" };
         let mut story = format!("seed {seed} {verdict}\n");
         for (at, note) in &self.notes {
             let _ = writeln!(story, "  {:>12.6} s  {note}", at.as_secs_f64());
@@ -163,10 +164,8 @@ impl Soak {
 
 impl fmt::Display for Soak {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (simulated, wall) = (
-            self.virtual_time.as_secs_f64(),
-            self.wall_time.as_secs_f64(),
-        );
+        let simulated = self.virtual_time.as_secs_f64();
+        let wall = self.wall_time.as_secs_f64();
         write!(
             f,
             "{} seeds, {} failed {:?}; {simulated:.0} simulated seconds in {wall:.1} s: {:.0} a second",

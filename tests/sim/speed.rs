@@ -46,10 +46,8 @@ pub struct Speed {
 
 impl fmt::Display for Speed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (simulated, wall) = (
-            self.virtual_time.as_secs_f64(),
-            self.wall_time.as_secs_f64(),
-        );
+        let simulated = self.virtual_time.as_secs_f64();
+        let wall = self.wall_time.as_secs_f64();
         write!(
             f,
             "{NODES} nodes, {} records, {} polls; {simulated:.0} simulated seconds in {wall:.2} s: {:.0} a second",
@@ -120,7 +118,8 @@ async fn use_node(client: Rc<Client>, length: Duration) -> usize {
         reader.assign(partition.clone(), Start::Earliest);
     }
     let end = now() + length;
-    let (flushed, seen) = (Rc::new(Cell::new(false)), recorder.clone());
+    let flushed = Rc::new(Cell::new(false));
+    let seen = recorder.clone();
     let all_sent = Rc::clone(&flushed);
     let reading = streambus_shards::spawn(async move {
         let all_read = || seen.with(|history| history.reads.len() >= history.sends.len());

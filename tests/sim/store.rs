@@ -93,7 +93,8 @@ impl SimStore {
     async fn carry(&self, mut bytes: u64) {
         let rate = self.state().faults.bytes_per_second;
         while rate > 0 && bytes > 0 {
-            let (part, present) = (bytes.min(16 << 10), now().since_start());
+            let part = bytes.min(16 << 10);
+            let present = now().since_start();
             let end =
                 self.state().idle_at.max(present) + Duration::from_micros(part * 1_000_000 / rate);
             self.state().idle_at = end;
@@ -109,7 +110,8 @@ impl SimStore {
         (name, is_write): (&str, bool),
         serve: impl FnOnce(&mut StoreState, StoreFaults, bool) -> io::Result<T> + 'static,
     ) -> StoreCall<T> {
-        let (store, faults) = (self.clone(), Some(self.state().faults));
+        let store = self.clone();
+        let faults = Some(self.state().faults);
         let faults = faults
             .filter(|it| name.contains(it.part) && (is_write || !it.only_writes))
             .unwrap_or_default();
@@ -132,7 +134,8 @@ impl SimStore {
 
 impl ObjectStore for SimStore {
     fn put(&self, name: String, bytes: Vec<u8>) -> StoreCall<()> {
-        let (store, length) = (self.clone(), bytes.len() as u64);
+        let store = self.clone();
+        let length = bytes.len() as u64;
         let call = self.call((&name.clone(), true), |state, faults, fails| {
             let end = ListedFile::parse(&name).and_then(|file| file.end);
             if faults.end_max.is_some() && end > faults.end_max {
@@ -202,7 +205,8 @@ impl ObjectStore for SimStore {
     }
 
     fn remove(&self, names: Vec<String>) -> StoreCall<()> {
-        let (store, count) = (self.clone(), names.len() as u64);
+        let store = self.clone();
+        let count = names.len() as u64;
         let call = self.call((&names.concat(), false), move |state, _, fails| {
             for name in names.iter().filter(|_| !fails || happens(50)) {
                 state.files.remove(name);

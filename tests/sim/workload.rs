@@ -195,7 +195,8 @@ impl Scene {
 
 /// Runs one seed's work in its world. Returns every promise that was broken.
 pub(crate) async fn run(world: World) -> Vec<Breach> {
-    let (work, trouble) = (Dice::of_workload(&world), Dice::of_faults(&world));
+    let work = Dice::of_workload(&world);
+    let trouble = Dice::of_faults(&world);
     let mix = Mix::draw(world.seed(), &work, &trouble);
     world.note(format!("{mix:?}"));
     let in_sync_min = mix.cluster.map_or(1, |cluster| cluster.in_sync_min);
@@ -278,7 +279,8 @@ fn make_nodes(world: &World, mix: &Mix, ledger: &Arc<Mutex<Ledger>>) -> Vec<Node
 
 /// Ends the kinds of work that keep a history of their own, and checks that.
 async fn finish_own_work(scene: &Rc<Scene>) -> Vec<Breach> {
-    let (seed, mut breaches) = (scene.world.seed(), Vec::new());
+    let seed = scene.world.seed();
+    let mut breaches = Vec::new();
     if has_share_group(seed) {
         breaches.extend(share_group::finish(scene).await);
     }

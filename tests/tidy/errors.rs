@@ -27,7 +27,8 @@ fn no_public_function_fails_with_a_string() {
 
 /// The lines and names of the public functions whose error is a `String`.
 fn untyped(lines: &[&str]) -> Vec<(usize, String)> {
-    let (mut found, mut is_in_trait) = (Vec::new(), false);
+    let mut found = Vec::new();
+    let mut is_in_trait = false;
     for (index, line) in lines.iter().enumerate() {
         is_in_trait = line.starts_with("pub trait ") || (is_in_trait && !line.starts_with('}'));
         let Some((before, after)) = line.trim().split_once("fn ") else {
@@ -54,7 +55,10 @@ fn untyped(lines: &[&str]) -> Vec<(usize, String)> {
 
 /// Splits at the separators outside of brackets. Ends at a bracket that the text has not opened.
 fn outer_parts(text: &str, separator: char) -> Vec<&str> {
-    let (mut parts, mut depth, mut start, mut end) = (Vec::new(), 0, 0, text.len());
+    let mut parts = Vec::new();
+    let mut depth = 0;
+    let mut start = 0;
+    let mut end = text.len();
     for (at, letter) in text.char_indices() {
         match letter {
             '(' | '<' => depth += 1,

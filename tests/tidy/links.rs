@@ -69,10 +69,12 @@ fn is_placeholder(part: &str) -> bool {
 
 /// Each line with its number, its prose and its code. A code span may continue on the next line.
 fn parts(text: &str) -> Vec<(usize, String, String)> {
-    let (mut in_block, mut in_span) = (false, false);
+    let mut in_block = false;
+    let mut in_span = false;
     let mut found = Vec::new();
     for (number, line) in (1..).zip(text.lines()) {
-        let (mut prose, mut code) = (String::new(), String::new());
+        let mut prose = String::new();
+        let mut code = String::new();
         if line.trim_start().starts_with("```") {
             in_block = !in_block;
         } else if in_block {

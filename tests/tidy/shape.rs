@@ -128,7 +128,8 @@ fn each_slow_test_exists() {
         .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let names_one = |row: &&str| {
         let name = row.rsplit([' ', ':']).next().unwrap_or_default();
-        let (start, whole) = (format!("fn {name}"), format!("#[test]\nfn {name}()"));
+        let start = format!("fn {name}");
+        let whole = format!("#[test]\nfn {name}()");
         let mut files = all.iter().filter(|source| source.text.contains(&start));
         files
             .next()

@@ -31,7 +31,8 @@ fn broker() -> impl Iterator<Item = Source> {
 #[test]
 fn shard_has_few_methods_in_few_files() {
     // Proves that new state and its methods go into a part.
-    let (mut breaches, mut methods) = (Vec::new(), 0);
+    let mut breaches = Vec::new();
+    let mut methods = 0;
     for source in broker() {
         let mut is_inside = false;
         for (line, code) in source.code() {

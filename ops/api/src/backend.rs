@@ -49,7 +49,8 @@ impl Backend {
         caller: Caller,
         work: impl FnOnce(&mut Client) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let (owner, backend) = (owner_of(&caller.principal), Arc::clone(self));
+        let owner = owner_of(&caller.principal);
+        let backend = Arc::clone(self);
         let with_client = move || {
             let kept = backend.idle.take(&caller);
             let mut client = kept.map_or_else(|| backend.connect(caller.clone()), Ok)?;

@@ -326,11 +326,9 @@ async fn pass(
     next: Next,
 ) -> Response {
     let (mut parts, body) = request.into_parts();
-    let (mut caller, method, uri) = (
-        gate.stranger(&parts),
-        parts.method.clone(),
-        parts.uri.clone(),
-    );
+    let mut caller = gate.stranger(&parts);
+    let method = parts.method.clone();
+    let uri = parts.uri.clone();
     let admitted = match gate.log_in(&mut caller, &mut parts, policy).await {
         Ok(()) if only_admins => gate.admit_admin(&caller).await,
         admitted => admitted,

@@ -89,7 +89,8 @@ impl Jobs {
         if all.len() >= REMEMBERED_MAX {
             all.retain(|_, state| state.running);
         }
-        let (jobs, own) = (Arc::clone(self), name.clone());
+        let jobs = Arc::clone(self);
+        let own = name.clone();
         let service = Service::current().expect("calls run on the threads of a service");
         let started = service.spawn("ops-job", move || {
             let ended = catch(|| work(&mut client, &mut |_| !jobs.state(&own).is_cancelled));

@@ -103,7 +103,8 @@ impl Paging {
         key: impl Fn(&T) -> String,
         descends: bool,
     ) -> Result<Page<T>, ApiError> {
-        let (limit, after) = (self.limit()?, self.after()?);
+        let limit = self.limit()?;
+        let after = self.after()?;
         let order = |one: &String, other: &String| {
             if descends {
                 other.cmp(one)
@@ -173,7 +174,9 @@ mod tests {
     fn pages_have_each_item_once_although_items_go() {
         for (limit, descends) in (1..=12).flat_map(|limit| [(limit, false), (limit, true)]) {
             let mut left = vec![5, 100, 0, 99, 7, 10, 9, 1_000, 3, 2];
-            let (mut expected, mut seen, mut cursor) = (left.clone(), Vec::new(), None);
+            let mut expected = left.clone();
+            let mut seen = Vec::new();
+            let mut cursor = None;
             expected.sort_by_key(|number| if descends { -number } else { *number });
             loop {
                 let paging = Paging {

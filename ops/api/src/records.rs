@@ -142,8 +142,8 @@ impl RecordView {
         wanted: Encoding,
     ) -> RecordView {
         let [key_bytes, value_bytes] = [key, value].map(|part| part.map(<[u8]>::len));
-        let ((key, key_encoding), (value, value_encoding)) =
-            (wanted.encode(key), wanted.encode(value));
+        let (key, key_encoding) = wanted.encode(key);
+        let (value, value_encoding) = wanted.encode(value);
         let headers = headers.take(HEADERS_MAX).map(|header| {
             let (value, encoding) = wanted.encode(header.value);
             let name = String::from_utf8_lossy(header.key).into_owned();

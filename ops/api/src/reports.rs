@@ -111,7 +111,9 @@ pub fn start_reporter(sources: ReportSources) -> Result<Arc<dyn Reporter>, Threa
 }
 
 fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
-    let (began, mut history, mut sampled) = (Instant::now(), History::default(), None::<Instant>);
+    let began = Instant::now();
+    let mut history = History::default();
+    let mut sampled = None::<Instant>;
     let now_ms = || u64::try_from(began.elapsed().as_millis()).unwrap_or(u64::MAX);
     loop {
         let next = if sources.keeps_history {

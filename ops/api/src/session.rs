@@ -135,7 +135,8 @@ impl Session {
         &self,
         work: impl FnOnce(&mut Client, &Session) -> Result<T, ApiError> + Send + 'static,
     ) -> Result<T, ApiError> {
-        let (caller, session) = (self.caller.clone(), self.clone());
+        let caller = self.caller.clone();
+        let session = self.clone();
         let working = self
             .backend
             .run(caller, move |client| work(client, &session));
@@ -158,7 +159,8 @@ impl Session {
 
     /// A place among the live tails.
     pub(crate) fn stream_turn(&self) -> Result<Turn, ApiError> {
-        let (owner, most) = (self.owner(), shares::STREAMS.held_max);
+        let owner = self.owner();
+        let most = shares::STREAMS.held_max;
         self.api.streams.try_take(&owner).map_err(|_| {
             busy(format!(
                 "{owner} has its share of this node's tails and SELECTs, which is {most} at most; close one, or ask another node"

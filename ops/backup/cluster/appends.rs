@@ -71,7 +71,8 @@ impl LogWriter<'_> {
         if run.len() > self.bytes_max {
             return Err(too_large());
         }
-        let (mut last_progress, mut waits) = (None, 0..WAITS_MAX);
+        let mut last_progress = None;
+        let mut waits = 0..WAITS_MAX;
         loop {
             self.stop.check()?;
             let error = match client.mirror_append(

@@ -119,7 +119,9 @@ impl LogReader {
         offset: i64,
         goal: i64,
     ) -> Result<Option<Fetched>, ClientError> {
-        let (mut tries, mut absences, last_epoch) = (0, 0, self.0.leader_epoch);
+        let mut tries = 0;
+        let mut absences = 0;
+        let last_epoch = self.0.leader_epoch;
         self.0.offset = Offset(offset);
         client.retrying(|client| {
             tries += 1;
@@ -146,7 +148,8 @@ impl LogReader {
 
     /// Learns the leader's epoch. Returns whether the cluster has a topic with this name and id.
     fn locate(&mut self, client: &mut Client, is_doubtful: bool) -> Result<bool, ClientError> {
-        let (partition, id) = (&self.0.partition, self.0.topic_id);
+        let partition = &self.0.partition;
+        let id = self.0.topic_id;
         let is_known = |client: &Client| {
             client
                 .router()

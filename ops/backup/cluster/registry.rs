@@ -27,7 +27,8 @@ pub(crate) fn read(
 }
 
 fn read_topic(client: &mut Client, topic: &str) -> Result<RegistryIds, ClientError> {
-    let (mut ids, partition) = (RegistryIds::default(), TopicPartition::new(topic, 0));
+    let mut ids = RegistryIds::default();
+    let partition = TopicPartition::new(topic, 0);
     let range = client.log_range(&partition, Isolation::ReadCommitted)?;
     let cursor = RangeCursor::new(partition, range, Isolation::ReadCommitted);
     client.read_range(cursor, |_, record| ids.apply(record.key, record.value))?;

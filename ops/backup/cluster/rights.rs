@@ -40,7 +40,8 @@ pub(crate) fn add_users(client: &mut Client, users: &[SavedUser]) -> Result<usiz
     if users.is_empty() {
         return Ok(0);
     }
-    let (present, mut count) = (client.describe_users()?, 0);
+    let present = client.describe_users()?;
+    let mut count = 0;
     let is_missing = |user: &&SavedUser| {
         present
             .binary_search_by(|one| one.name.cmp(&user.name))
@@ -174,7 +175,8 @@ pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedQuota]) -> Result<us
     if saved.is_empty() {
         return Ok(0);
     }
-    let (present, mut count) = (client.client_quotas()?, 0);
+    let present = client.client_quotas()?;
+    let mut count = 0;
     let mut refused = None;
     for quota in saved
         .iter()

@@ -20,7 +20,8 @@ pub(crate) fn save(
     group: &str,
     names: &TopicNames,
 ) -> Result<SavedGroup, ClientError> {
-    let (mut offsets, mut topics) = (Vec::new(), BTreeMap::new());
+    let mut offsets = Vec::new();
+    let mut topics = BTreeMap::new();
     for (name, topic) in client
         .export_share_progress(group)
         .map_err(|error| of_group(group, error))?

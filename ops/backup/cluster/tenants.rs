@@ -47,7 +47,8 @@ pub(crate) fn add<'a>(
     client: &mut Client,
     saved: impl Iterator<Item = &'a SavedTenant>,
 ) -> Result<usize, ClientError> {
-    let (present, mut count) = (list(client)?, 0);
+    let present = list(client)?;
+    let mut count = 0;
     for tenant in saved.filter(|one| find(&present, &one.id).is_none()) {
         let status = if tenant.is_suspended {
             TenantStatus::Suspended
@@ -69,7 +70,8 @@ pub(crate) fn add<'a>(
 
 /// Sets the quotas of the tenants that have none. Returns their count.
 pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedTenant]) -> Result<usize, ClientError> {
-    let (present, mut count) = (list(client)?, 0);
+    let present = list(client)?;
+    let mut count = 0;
     let has_none = |id: &str| find(&present, id).is_some_and(|one| one.quotas.is_empty());
     for tenant in saved
         .iter()

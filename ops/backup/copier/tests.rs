@@ -13,7 +13,8 @@ const DELETE_RETENTION_MS: i64 = 100;
 type Entry = (i64, u8, Option<Vec<u8>>);
 
 fn entries(batches: &[u8]) -> Vec<Entry> {
-    let (mut all, mut scratch) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut scratch = Vec::new();
     for batch in Batches::new(batches) {
         for record in batch
             .unwrap()
@@ -98,7 +99,8 @@ impl Model {
     /// Compacts as Kafka does: a tombstone gets a horizon, and goes in a pass after it.
     fn clean(&mut self) {
         let newest: BTreeMap<u8, i64> = self.history.iter().map(|one| (one.1, one.0)).collect();
-        let (count, mut scratch) = (self.batches.len(), Vec::new());
+        let count = self.batches.len();
+        let mut scratch = Vec::new();
         self.cleaned_end = self.bounds().high_watermark;
         for (place, bytes) in std::mem::take(&mut self.batches).iter().enumerate() {
             let batch = BatchView::whole(bytes).unwrap();
@@ -292,7 +294,8 @@ fn every_backup_of_a_random_history_restores_its_state() {
     let mut incremental = 0;
     for seed in 0..400 {
         let run = std::panic::catch_unwind(|| {
-            let (mut dice, mut continued) = (Dice(seed), 0);
+            let mut dice = Dice(seed);
+            let mut continued = 0;
             let mut model = model(seed % 2 == 0, &[]);
             for _ in 0..10 {
                 for _ in 0..dice.below(12) {

@@ -202,7 +202,8 @@ impl<'a> Copies<'a> {
         client: &mut Client,
         is_chosen: impl Fn(&str) -> bool,
     ) -> Result<Vec<TopicPartition>, BackupError> {
-        let (began_ms, before) = (now_ms(), self.bounds(client, &is_chosen)?);
+        let began_ms = now_ms();
+        let before = self.bounds(client, &is_chosen)?;
         if before.is_empty() {
             return Ok(Vec::new());
         }
@@ -219,7 +220,8 @@ impl<'a> Copies<'a> {
         bounds: &AllBounds,
         began_ms: i64,
     ) -> Result<(), BackupError> {
-        let (context, partitions) = (&self.context, &self.partitions);
+        let context = &self.context;
+        let partitions = &self.partitions;
         let mut jobs = Vec::from_iter(bounds.clone());
         jobs.retain(|(one, bounds)| partitions[one].bounds() != Some(*bounds));
         if jobs.is_empty() {
@@ -342,10 +344,8 @@ impl CopyContext<'_> {
         advance: &Advance,
         stop: &Stop,
     ) -> Result<(), BackupError> {
-        let (mut copier, mut reader) = (
-            copy.copier(*bounds),
-            LogReader::new(partition.clone(), copy.topic_id),
-        );
+        let mut copier = copy.copier(*bounds);
+        let mut reader = LogReader::new(partition.clone(), copy.topic_id);
         let mut until_noted = 0_usize;
         let mut write = |copier: &mut Copier| {
             let files = copier.take_files();

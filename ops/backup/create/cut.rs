@@ -64,7 +64,8 @@ impl CutSearch<'_> {
             let has_grown = cuts_left > 0 && survey.add_partitions(client, self)?;
             copies.include(&survey.contents.topics);
             copies.advance_to(&cut, began_ms)?;
-            let (mut is_overtaken, mut ahead) = (false, AllBounds::new());
+            let mut is_overtaken = false;
+            let mut ahead = AllBounds::new();
             for (partition, bounds) in &cut {
                 let saved = copies.copied(partition).unwrap_or(*bounds);
                 is_overtaken |= saved != *bounds;
@@ -159,7 +160,8 @@ impl CutSearch<'_> {
         survey: &Survey,
         copies: &mut Copies<'_>,
     ) -> Result<AllBounds, BackupError> {
-        let (topics, mut ends) = (survey.contents.topics_by_name(), AllBounds::new());
+        let topics = survey.contents.topics_by_name();
+        let mut ends = AllBounds::new();
         for is_compacted in [true, false] {
             ends.append(&mut copies.bounds(client, |name| {
                 self.covers(name) && topics[name].delete_retention_ms.is_some() == is_compacted

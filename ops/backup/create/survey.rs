@@ -72,7 +72,8 @@ impl Survey {
         notes: &mut Notes<'_>,
     ) -> Result<Survey, BackupError> {
         catch_up(client)?;
-        let (pattern, version) = (request.topics.as_ref(), client.cluster_version()?);
+        let pattern = request.topics.as_ref();
+        let version = client.cluster_version()?;
         // Kafka before 2.8 has no `DescribeCluster`.
         let view = client.retrying(|client| client.metadata(Some(&[])))?;
         let mut survey = Survey {
@@ -466,8 +467,8 @@ fn saved_topics(
             .map(|one| one.replicas.len())
             .min();
         let factor = wanted.get(&*topic.name).copied().or(present).unwrap_or(1);
-        let (mut settings, mut inherited) =
-            (settings::own(described), settings::inherited(described));
+        let mut settings = settings::own(described);
+        let mut inherited = settings::inherited(described);
         if is_first_format {
             // It has no field for them, so those that were chosen become the topic's own.
             inherited.retain(|name, _| !settings::is_built_in(described, name));

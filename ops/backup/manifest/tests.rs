@@ -128,11 +128,10 @@ fn any_damage_is_noticed() {
         assert!(Manifest::decode(&GOLDEN[..end]).is_err(), "cut at {end}");
     }
     for seed in 0..3_000 {
-        let (mut dice, mut bytes) = (Dice(seed), GOLDEN.to_vec());
-        let (place, byte) = (
-            dice.below(bytes.len()),
-            u8::try_from(dice.below(256)).unwrap(),
-        );
+        let mut dice = Dice(seed);
+        let mut bytes = GOLDEN.to_vec();
+        let place = dice.below(bytes.len());
+        let byte = u8::try_from(dice.below(256)).unwrap();
         match dice.below(3) {
             0 => bytes[place] = byte,
             1 => bytes.insert(place + 1, byte),
@@ -176,7 +175,8 @@ fn chunks_that_do_not_fit_are_refused_despite_a_right_checksum() {
 
 #[test]
 fn format_2_has_golden_bytes() {
-    let (mut manifest, golden) = (sample(), include_bytes!("golden/2.manifest"));
+    let mut manifest = sample();
+    let golden = include_bytes!("golden/2.manifest");
     let contents = &mut manifest.contents;
     contents.topics[0].inherited = settings("retention.ms", "-1");
     (contents.offsets_ms, contents.omissions) = (Some(2_100), vec!["something".to_owned()]);
@@ -193,10 +193,8 @@ fn format_2_has_golden_bytes() {
 
 #[test]
 fn format_3_has_golden_bytes() {
-    let (older, golden) = (
-        include_bytes!("golden/2.manifest"),
-        include_bytes!("golden/3.manifest"),
-    );
+    let older = include_bytes!("golden/2.manifest");
+    let golden = include_bytes!("golden/3.manifest");
     let mut manifest = Manifest::decode(older).unwrap();
     manifest.contents.groups[0].offsets[0].leader_epoch = Some(2);
     assert_eq!(manifest.encode().unwrap(), golden);

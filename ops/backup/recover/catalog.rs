@@ -44,7 +44,8 @@ struct Generation {
 
 /// The folder of the cluster that has claimed the store.
 pub(super) fn cluster(store: &Repository) -> Result<String, BackupError> {
-    let (files, place) = (store.files(CLUSTERS)?, store.place());
+    let files = store.files(CLUSTERS)?;
+    let place = store.place();
     let names = files
         .keys()
         .filter_map(|name| name.get(CLUSTERS.len() + 1..));
@@ -133,7 +134,8 @@ pub(super) fn read_folders(
             read => Ok(read),
         },
     )?;
-    let (mut folders, mut flaws) = (BTreeMap::new(), Flaws::new());
+    let mut folders = BTreeMap::new();
+    let mut flaws = Flaws::new();
     for (
         (
             PartitionFolder {

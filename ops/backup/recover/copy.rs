@@ -36,7 +36,8 @@ impl PartitionRecovery<'_> {
         client: &mut Client,
         mut manifest: Manifest,
     ) -> Result<(), BackupError> {
-        let (mut last_missing, mut attempts) = (None, 0..MANIFESTS_MAX);
+        let mut last_missing = None;
+        let mut attempts = 0..MANIFESTS_MAX;
         while let Err(error) = self.copy(client, &manifest) {
             let missing = error.missing_path().map(str::to_owned);
             if missing.is_none() || missing == last_missing || attempts.next().is_none() {

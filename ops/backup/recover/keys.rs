@@ -64,7 +64,8 @@ pub fn key_uses(
             let known = names.get(&file.folder.topic).cloned();
             known.unwrap_or_else(|| file.folder.topic.topic.to_string())
         });
-        let (id, place) = (key.map(|it| it.to_string()), store.place_of_key(key));
+        let id = key.map(|it| it.to_string());
+        let place = store.place_of_key(key);
         let own = uses.entry((place, id.clone(), topic.clone()));
         let own = own.or_insert(KeyUse {
             key: id,

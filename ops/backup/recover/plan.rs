@@ -41,8 +41,10 @@ pub(super) fn first_steps(
     topics: &[StoredTopic],
     notes: &mut Notes<'_>,
 ) -> Result<Vec<RecoveryStep>, BackupError> {
-    let (mirrors, present) = (mirrors(client)?, client.retrying(Client::list_topics)?);
-    let (mut steps, mut taken) = (Vec::new(), Vec::new());
+    let mirrors = mirrors(client)?;
+    let present = client.retrying(Client::list_topics)?;
+    let mut steps = Vec::new();
+    let mut taken = Vec::new();
     let mut holds = HoldPlan::new(client, &request.settings)?;
     for stored in topics {
         let name = request.name_of(stored);
@@ -95,7 +97,8 @@ fn creation(
     source: &MirrorSource,
     notes: &mut Notes<'_>,
 ) -> MirrorChange {
-    let (name, mut settings) = (request.name_of(stored), settings(request, stored));
+    let name = request.name_of(stored);
+    let mut settings = settings(request, stored);
     let create = |configs: Settings| MirrorChange::Create {
         source: source.clone(),
         partitions: stored.facts.partitions,

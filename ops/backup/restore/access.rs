@@ -29,7 +29,8 @@ impl<'a> SavedAcls<'a> {
 
     /// Those that the topic had, for its name in the cluster.
     fn of(&self, target: &Target<'_>) -> Vec<Acl> {
-        let (saved, name) = (&target.saved.name, own_name(&target.name));
+        let saved = &target.saved.name;
+        let name = own_name(&target.name);
         let own = self.0.iter().find(|(id, _)| **id == tenant_of(saved));
         let covering = own
             .into_iter()
@@ -88,10 +89,8 @@ impl Restore<'_> {
         // Only its own cluster is known to have opened a topic that had no ACL.
         let was_open =
             is_whole && client.router().cluster_id() == Some(&manifest.summary.cluster_id);
-        let (saved, own) = (
-            SavedAcls::new(&manifest.contents),
-            AclSet::new(&rights::acls(client)?),
-        );
+        let saved = SavedAcls::new(&manifest.contents);
+        let own = AclSet::new(&rights::acls(client)?);
         let is_exposed = |target: &&Target<'_>| {
             let stays_closed = if saved.of(target).is_empty() {
                 was_open

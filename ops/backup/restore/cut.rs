@@ -62,7 +62,8 @@ impl EndSearch {
 
 /// How many records from this offset on are not late. Markers do not count.
 pub(super) fn early_records(batches: &[u8], from: i64, until_ms: i64) -> Result<u64, RecordsError> {
-    let (mut scratch, mut count) = (Vec::new(), 0);
+    let mut scratch = Vec::new();
+    let mut count = 0;
     for batch in Batches::new(batches) {
         let batch = batch?;
         if batch.next_offset().0 > from && !batch.attributes().is_control() {
@@ -81,7 +82,8 @@ pub(super) fn between(batches: &[u8], from: i64, end: i64) -> Result<Vec<u8>, Re
     let mut selected = Vec::with_capacity(batches.len());
     for batch in Batches::new(batches) {
         let batch = batch?;
-        let (base_offset, next_offset) = (batch.base_offset().0, batch.next_offset().0);
+        let base_offset = batch.base_offset().0;
+        let next_offset = batch.next_offset().0;
         if base_offset >= end || next_offset.min(end) <= from {
             continue;
         }
@@ -104,7 +106,8 @@ pub(super) fn limits() -> DecompressLimits {
 
 /// The part of a batch before an offset in it.
 fn front(batch: &BatchView<'_>, end: i64) -> Result<Vec<u8>, RecordsError> {
-    let (mut builder, mut scratch) = (BatchBuilder::remaining_of(batch, None)?, Vec::new());
+    let mut builder = BatchBuilder::remaining_of(batch, None)?;
+    let mut scratch = Vec::new();
     let mut next_offset = batch.base_offset().0;
     for record in batch.records(&mut scratch, limits())? {
         let record = record?;

@@ -73,8 +73,9 @@ impl Restore<'_> {
         chosen: &Manifest,
         other: &Manifest,
     ) -> Result<Vec<String>, BackupError> {
-        let (now, mut probes, mut names) =
-            (chosen.contents.topics_by_name(), 0..PROBES_MAX, Vec::new());
+        let now = chosen.contents.topics_by_name();
+        let mut probes = 0..PROBES_MAX;
+        let mut names = Vec::new();
         for topic in other.contents.topics.iter().filter(|it| {
             self.selects(it) && !OWN_TOPICS.contains(&&*it.name) && !is_query_state(&it.name)
         }) {

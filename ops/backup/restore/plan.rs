@@ -204,7 +204,8 @@ impl Restore<'_> {
         notes: &mut Notes<'_>,
     ) -> Result<Vec<Target<'a>>, BackupError> {
         let present = PresentTopics::read(client)?;
-        let (mut targets, mut taken) = (Vec::new(), Vec::new());
+        let mut targets = Vec::new();
+        let mut taken = Vec::new();
         let topics = manifest.contents.topics.iter();
         for saved in topics.filter(|topic| self.selects(topic)) {
             let name = self.request.new_name.as_ref().unwrap_or(&saved.name);

@@ -111,7 +111,8 @@ impl Restore<'_> {
                 .map(|topic| (&*topic.id, topic))
                 .inserted::<BTreeMap<_, _>>()
         });
-        let (mut cut_topics, mut count) = (BTreeSet::new(), 0);
+        let mut cut_topics = BTreeSet::new();
+        let mut count = 0;
         let mut late = LateCommits::default();
         for topic in manifest
             .contents
@@ -215,7 +216,8 @@ impl Restore<'_> {
             .chain(contents.tenants.iter_mut().flat_map(|one| &mut one.groups))
             .filter(|group| !is_query_state(&group.id))
         {
-            let (mut name, is_share) = (None, group.share_topics.is_some());
+            let mut name = None;
+            let is_share = group.share_topics.is_some();
             for one in &mut group.offsets {
                 let Some(topic) = topics.get(&one.topic) else {
                     continue;
@@ -337,7 +339,8 @@ fn neighbours(
     if is_before(chosen) {
         return Ok((Some(chosen.clone()), None));
     }
-    let (mut ids, chosen) = (repository.ids()?, &chosen.summary);
+    let mut ids = repository.ids()?;
+    let chosen = &chosen.summary;
     ids.retain(|id| *id < chosen.id && !id.ends_with(PARTIAL));
     let mut related = |id: &String| {
         let found = repository
@@ -389,7 +392,8 @@ fn rewound(
         }
         search = search_end(repository, &joined, limit)?;
     }
-    let (end, mut left_out) = (search.end, 0);
+    let end = search.end;
+    let mut left_out = 0;
     if let Some(end) = end {
         left_out = early_after(repository, newest, end, limit.until_ms)?;
         if left_out == 0 && !newest.chunks.starts_with(&joined.chunks) {
@@ -432,7 +436,8 @@ fn rewound(
 /// The commits from `end` on. The first backup after the time has each earlier transaction whole,
 /// so later backups are not read.
 fn late_commits(repository: &Repository, copies: [&SavedPartition; 2], end: i64) -> LateCommits {
-    let (mut late, mut next) = (LateCommits::default(), end);
+    let mut late = LateCommits::default();
+    let mut next = end;
     for chunk in copies.into_iter().flat_map(|copy| &copy.chunks) {
         if chunk.next_offset <= next {
             continue;
@@ -452,7 +457,8 @@ fn search_end(
     saved: &SavedPartition,
     limit: TimeLimit,
 ) -> Result<EndSearch, BackupError> {
-    let (mut search, mut from) = (EndSearch::default(), saved.log_start);
+    let mut search = EndSearch::default();
+    let mut from = saved.log_start;
     for chunk in &saved.chunks {
         if !search.is_over && (chunk.max_timestamp > limit.until_ms || search.end.is_some()) {
             // The chunks of two backups may overlap.
@@ -471,7 +477,8 @@ fn early_after(
     mut end: i64,
     until_ms: i64,
 ) -> Result<u64, BackupError> {
-    let (mut count, mut reads) = (0, 0..SEARCHED_CHUNKS_MAX);
+    let mut count = 0;
+    let mut reads = 0..SEARCHED_CHUNKS_MAX;
     for chunk in &saved.chunks {
         if chunk.base_offset >= end && chunk.max_timestamp <= until_ms {
             count += chunk.records;
@@ -525,12 +532,11 @@ fn missing_offsets(
     saved: &SavedPartition,
     from: i64,
 ) -> Result<u64, BackupError> {
-    let (mut next, mut records) = (from, 0);
+    let mut next = from;
+    let mut records = 0;
     for chunk in &saved.chunks {
-        let (start, end) = (
-            next.max(chunk.base_offset),
-            chunk.next_offset.min(saved.log_end),
-        );
+        let start = next.max(chunk.base_offset);
+        let end = chunk.next_offset.min(saved.log_end);
         if start >= end {
             continue;
         }

@@ -88,7 +88,8 @@ fn context_of(topic: &SavedTopic) -> ContextPrefix {
 }
 
 fn saved_registry(repository: &Repository, topic: &SavedTopic) -> Result<RegistryIds, BackupError> {
-    let (mut ids, mut scratch) = (RegistryIds::default(), Vec::new());
+    let mut ids = RegistryIds::default();
+    let mut scratch = Vec::new();
     for chunk in topic.chunks() {
         for batch in Batches::new(&repository.chunk(chunk)?) {
             for record in batch?.records(&mut scratch, limits())? {
@@ -283,10 +284,8 @@ pub fn export_schemas(
             manifest.summary.id
         )));
     };
-    let (ids, context) = (
-        saved_registry(repository, registry)?,
-        context_of(topics[topic]),
-    );
+    let ids = saved_registry(repository, registry)?;
+    let context = context_of(topics[topic]);
     Ok(ids.export(&context).collect())
 }
 

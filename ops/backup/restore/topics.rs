@@ -260,7 +260,8 @@ impl FillJob<'_> {
         advance: &Advance,
         stop: &Stop,
     ) -> Result<i64, FillError> {
-        let (end, log_start) = (self.saved.log_end, self.saved.log_start);
+        let end = self.saved.log_end;
+        let log_start = self.saved.log_start;
         if self.was_filled {
             return Ok(end);
         }

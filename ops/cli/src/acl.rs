@@ -220,7 +220,8 @@ const FIELDS: [&str; 7] = [
 ];
 
 fn cells(acl: &Acl) -> [&str; 7] {
-    let (kind, pattern) = (acl.resource_type.as_str(), acl.pattern.as_str());
+    let kind = acl.resource_type.as_str();
+    let pattern = acl.pattern.as_str();
     [
         acl.permission.as_str(),
         &acl.principal,

@@ -229,7 +229,8 @@ fn overview(clients: &[ClientReport]) -> String {
         None => "-".to_owned(),
     };
     let rows = clients.iter().map(|it| {
-        let (figures, age) = (it.figures, duration(it.age_ms.into()));
+        let figures = it.figures;
+        let age = duration(it.age_ms.into());
         let slow_in = match it.slow_in {
             Some(SlowPart::Queue) => "queue",
             Some(SlowPart::Wire) => "wire",

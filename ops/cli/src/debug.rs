@@ -198,7 +198,8 @@ impl Bundle {
         let url = Url::parse(&self.admin).map_err(|why| {
             CliError::Refused(format!("--admin is refused: {why}; write it as {ADMIN}"))
         })?;
-        let (security, own) = (profile::current()?.security, profile::current_http()?);
+        let security = profile::current()?.security;
+        let own = profile::current_http()?;
         let http = HttpClient::new(url, security.tls, own.authorization, false);
         Ok(http.with_tickets(security.login))
     }
@@ -206,7 +207,8 @@ impl Bundle {
 
 /// The files that have a content, and one that says why the others have none.
 fn with_missing(found: Vec<BundleFile>) -> Vec<(&'static str, Vec<u8>)> {
-    let (mut files, mut missing) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut missing = Vec::new();
     for (name, content) in found {
         match content {
             Ok(body) => files.push((name, body)),

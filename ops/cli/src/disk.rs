@@ -94,7 +94,8 @@ impl DiskCommand {
 
 fn to_row((node, disk): &(i32, NodeDisk)) -> Vec<String> {
     let cordoned = if disk.is_cordoned { ", cordoned" } else { "" };
-    let (state, replicas) = (format!("{}{cordoned}", disk.state), disk.replica_count);
+    let state = format!("{}{cordoned}", disk.state);
+    let replicas = disk.replica_count;
     let sizes = [
         disk.live_bytes,
         disk.dead_bytes,
@@ -167,10 +168,8 @@ impl DrainDisk {
         };
         print(&text).map_err(CliError::Output)?;
         if self.dry_run {
-            let (partitions, copied) = (
-                count(moves.len() as u64, "partition"),
-                planned::copied(&moves),
-            );
+            let partitions = count(moves.len() as u64, "partition");
+            let copied = planned::copied(&moves);
             eprintln!("{partitions} would move{copied}; run it without --dry-run");
             let left = disk.disk().replica_count.saturating_sub(moves.len() as u64);
             if left > 0 {

@@ -152,7 +152,8 @@ fn to_table(columns: &[&str], rows: &[Value]) -> String {
 
 /// Without a controller, the topics are unknown.
 fn summary(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<Value, CliError> {
-    let (first, held) = (node.brokers.first(), topics.map(|all| node.holdings(all)));
+    let first = node.brokers.first();
+    let held = topics.map(|all| node.holdings(all));
     let checkup = Checkup::with_disks(client, node);
     let disks = checkup.disks.iter().cloned().map(DiskView::of);
     Ok(json!({

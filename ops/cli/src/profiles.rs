@@ -158,7 +158,8 @@ fn absolute(path: &str) -> Result<String, CliError> {
 
 impl CreateProfile {
     fn run(&self) -> Result<(), CliError> {
-        let (path, name) = (own_path(&self.name)?, &self.name);
+        let path = own_path(&self.name)?;
+        let name = &self.name;
         if path.exists() {
             let reason = format!(
                 "profile {name} exists; edit {}, or delete it first",
@@ -222,21 +223,18 @@ fn list(format: Format) -> Result<(), CliError> {
     names.extend(current.clone());
     names.sort();
     names.dedup();
-    let (mut rows, mut objects) = (Vec::new(), Vec::new());
+    let mut rows = Vec::new();
+    let mut objects = Vec::new();
     for name in names {
-        let (is_current, file) = (
-            current.as_ref() == Some(&name),
-            ProfileFile::read(&path_of(&name)?),
-        );
+        let is_current = current.as_ref() == Some(&name);
+        let file = ProfileFile::read(&path_of(&name)?);
         let text = |key| file.as_ref().ok().and_then(|file| file.text(key));
         let mechanism = file
             .as_ref()
             .ok()
             .and_then(|file| Some(file.mechanism().ok()??.name()));
-        let (tls, error) = (
-            file.as_ref().is_ok_and(ProfileFile::has_tls),
-            file.as_ref().err().map(ToString::to_string),
-        );
+        let tls = file.as_ref().is_ok_and(ProfileFile::has_tls);
+        let error = file.as_ref().err().map(ToString::to_string);
         objects.push(json!({
             "name": name, "current": is_current, "bootstrap": text("bootstrap"), "tls": tls,
             "mechanism": mechanism, "user": text("user"), "error": error,

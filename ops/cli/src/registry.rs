@@ -62,7 +62,8 @@ impl RegistryClient {
     /// # Errors
     /// [`CliError::Refused`] for a wrong URL or profile.
     pub fn new(flag: Option<&str>, bootstrap: &str) -> Result<RegistryClient, CliError> {
-        let (own, security) = (profile::current_http()?, profile::current()?.security);
+        let own = profile::current_http()?;
+        let security = profile::current()?.security;
         let mut sources = [
             std::env::var(VARIABLE).ok().filter(|url| !url.is_empty()),
             own.registry,

@@ -125,7 +125,8 @@ fn each_version(
     query: &str,
     mut visit: impl FnMut(Value) -> Result<(), CliError>,
 ) -> Result<(), CliError> {
-    let (mut offset, mut last) = (0, None);
+    let mut offset = 0;
+    let mut last = None;
     loop {
         let path = format!("/schemas?{query}&offset={offset}&limit=1000");
         let page = match client.call("GET", &path, None)? {

@@ -124,13 +124,15 @@ impl TenantCommand {
             TenantVerb::Get(verb) => verb.run(),
             TenantVerb::Stats(verb) => verb.run(),
             TenantVerb::Create(verb) => {
-                let (id, change) = (verb.id.as_str(), verb.change(BTreeMap::new())?);
+                let id = verb.id.as_str();
+                let change = verb.change(BTreeMap::new())?;
                 tenants::create(&mut connect(&verb.bootstrap)?, id, change, false)?;
                 eprintln!("created tenant {id}; `streambus user create {id}/NAME` gives it a user");
                 Ok(())
             }
             TenantVerb::Update(verb) => {
-                let (id, mut client) = (verb.id.as_str(), connect(&verb.bootstrap)?);
+                let id = verb.id.as_str();
+                let mut client = connect(&verb.bootstrap)?;
                 let change = verb.change(tenants::find(&mut client, id)?.metadata)?;
                 tenants::update(&mut client, id, change, false)?;
                 eprintln!("updated tenant {id}");

@@ -158,7 +158,8 @@ impl UserCommand {
 
 impl CreateUser {
     fn run(&self) -> Result<(), CliError> {
-        let (mut client, name) = (connect_to_all(&self.bootstrap)?, &self.name);
+        let mut client = connect_to_all(&self.bootstrap)?;
+        let name = &self.name;
         users::check_name(name)?;
         if users::look_up(&mut client, name)?.is_some() {
             let reason = format!(

@@ -47,7 +47,8 @@ struct PushQueue {
 
 impl ClientMetricsSink for PushQueue {
     fn take(&self, push: MetricsPush) {
-        let (state, bytes) = (&self.state, push.payload.len());
+        let state = &self.state;
+        let bytes = push.payload.len();
         let has_room = state.bytes.fetch_add(bytes, Relaxed) + bytes <= QUEUED_BYTES_MAX;
         if !has_room || self.letters.try_send(Letter::Push(push.into())).is_err() {
             state.bytes.fetch_sub(bytes, Relaxed);
@@ -94,13 +95,15 @@ pub fn keep_client_metrics(
 }
 
 fn keep(letters: &Receiver<Letter>, state: &QueueState, stop: &StopSignal) {
-    let (mut store, mut swept) = (PushStore::default(), Instant::now());
+    let mut store = PushStore::default();
+    let mut swept = Instant::now();
     loop {
         let first = letters.recv_timeout(SWEEP_EVERY.saturating_sub(swept.elapsed()));
         if matches!(first, Err(RecvTimeoutError::Disconnected)) {
             return;
         }
-        let (now, mut searches) = (Instant::now(), Vec::new());
+        let now = Instant::now();
+        let mut searches = Vec::new();
         if state.has_dropped.swap(false, Relaxed) {
             store.note_drop(now);
         }

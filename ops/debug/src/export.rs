@@ -60,7 +60,8 @@ struct Exported<'a> {
 impl<'a> Exported<'a> {
     /// The span, and its stages as its children.
     fn all_of(span: &'a Span) -> Vec<Exported<'a>> {
-        let (own_id, mut at) = (span.context.span_id, began(span));
+        let own_id = span.context.span_id;
+        let mut at = began(span);
         let mut all = vec![Exported {
             span,
             is_stage: false,
@@ -229,9 +230,11 @@ impl SpanThreads {
         exporter: Option<Exporter>,
         state: Arc<Debugged>,
     ) -> Result<SpanThreads, ThreadRefused> {
-        let (mut to_send, mut sending) = (None, None);
+        let mut to_send = None;
+        let mut sending = None;
         if let Some(mut exporter) = exporter {
-            let ((sender, batches), state) = (sync_channel(BATCHES_MAX), Arc::clone(&state));
+            let (sender, batches) = sync_channel(BATCHES_MAX);
+            let state = Arc::clone(&state);
             let thread = service.supervise("span-export", move |_| {
                 exporter.keep_sending(&batches, &state.exports);
                 Ok(())

@@ -55,7 +55,8 @@ pub(crate) fn draw(profile: &Profile) -> String {
     };
     let note = profile.comment.as_deref();
     let note = note.map_or_else(String::new, |text| format!(" ({})", escaped(text)));
-    let (amount, height) = (canvas.amount(root.value), (canvas.rows + 1) * ROW_HEIGHT);
+    let amount = canvas.amount(root.value);
+    let height = (canvas.rows + 1) * ROW_HEIGHT;
     format!(
         r#"<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 {WIDTH} {height}" font-family="monospace" font-size="11">
 <rect width="100%" height="100%" fill="white"/>
@@ -84,12 +85,15 @@ impl Canvas {
     /// Draws a call and its callees. `before` is the value of all calls to its left.
     fn call(&mut self, name: &str, call: &Call<'_>, mut before: u64, row: u32) {
         let share = |value: u64| value as f64 / self.total as f64;
-        let (left, width) = (WIDTH * share(before), WIDTH * share(call.value));
+        let left = WIDTH * share(before);
+        let width = WIDTH * share(call.value);
         if width < FRAME_WIDTH_MIN {
             return;
         }
-        let (top, percent) = (row * ROW_HEIGHT, 100.0 * share(call.value));
-        let (amount, tint) = (self.amount(call.value), name.len() * 7 % 24);
+        let top = row * ROW_HEIGHT;
+        let percent = 100.0 * share(call.value);
+        let amount = self.amount(call.value);
+        let tint = name.len() * 7 % 24;
         // The broker's own functions are orange, all others blue.
         let hue = tint + if name.contains("streambus") { 18 } else { 190 };
         let label = shortened(name, ((width - 4.0) / LETTER_WIDTH) as usize);

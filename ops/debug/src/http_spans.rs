@@ -21,19 +21,20 @@ pub fn traced(router: Router) -> Router {
 }
 
 async fn trace(route: MatchedPath, request: Request, next: Next) -> Response {
-    let (began, route, method) = (Instant::now(), route.as_str(), request.method().clone());
+    let began = Instant::now();
+    let route = route.as_str();
+    let method = request.method().clone();
     let parent = request.headers().get("traceparent");
     let parent = parent.and_then(|header| TraceContext::parse(header.as_bytes()));
     let is_sampled = tracer().is_some_and(|tracer| tracer.samples(parent));
     let mut span = Span::of_request(format!("{method} {route}"), parent, is_sampled);
-    let (request_id, trace_id) = (
-        span_id(span.context.span_id),
-        trace_id(span.context.trace_id),
-    );
+    let request_id = span_id(span.context.span_id);
+    let trace_id = trace_id(span.context.trace_id);
     // At this level, the ids are in each line that the filter lets through.
     let logged = tracing::error_span!("request", request_id, trace_id);
     let mut response = next.run(request).instrument(logged).await;
-    let (took, status) = (began.elapsed(), response.status());
+    let took = began.elapsed();
+    let status = response.status();
     tracing::debug!(
         request_id,
         trace_id,

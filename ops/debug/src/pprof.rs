@@ -111,11 +111,13 @@ impl<K: Ord> Numbering<K> {
 
 pub(crate) fn encode(profile: &Profile) -> Vec<u8> {
     let mut texts = Numbering(BTreeMap::from([("", 0)]));
-    let (mut functions, mut locations) = (Numbering(BTreeMap::new()), Numbering(BTreeMap::new()));
+    let mut functions = Numbering(BTreeMap::new());
+    let mut locations = Numbering(BTreeMap::new());
     let mut message = ProfileMessage::default();
     // Ids begin at 1.
     for sample in &profile.samples {
-        let (ids, thread) = (sample.stack.iter(), sample.thread.iter());
+        let ids = sample.stack.iter();
+        let thread = sample.thread.iter();
         let labels = thread.map(|name| Pair(texts.of("thread"), texts.of(name)));
         message.samples.push(SampleMessage {
             location_ids: ids.map(|address| locations.of(*address) + 1).collect(),

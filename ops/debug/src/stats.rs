@@ -14,7 +14,8 @@ pub(crate) fn cores() -> Vec<Value> {
     };
     let cores = core_stats::all().into_iter().map(|(core, age, stats)| {
         let stalls = stats.stalls.iter().map(|stall| {
-            let (time, took) = (rfc_3339(stall.ended_ms), millis(stall.took).round());
+            let time = rfc_3339(stall.ended_ms);
+            let took = millis(stall.took).round();
             json!({ "task": stall.task, "time": time, "duration_ms": took })
         });
         json!({

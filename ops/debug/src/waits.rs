@@ -130,9 +130,11 @@ pub(crate) fn profile(
     let _turn = TURN.try_acquire().map_err(|_| ProfileError::Busy)?;
     // The first look-up loads the symbols. No sample should stand for that time.
     frames_at(own_stack().first().copied().unwrap_or_default());
-    let (began, period) = (Instant::now(), Duration::from_secs(1) / hertz);
+    let began = Instant::now();
+    let period = Duration::from_secs(1) / hertz;
     let mut threads = BTreeMap::<String, ThreadWaits>::new();
-    let (mut frames, mut at) = (FrameNumbers::default(), Duration::ZERO);
+    let mut frames = FrameNumbers::default();
+    let mut at = Duration::ZERO;
     while goes_on(at) {
         let is_due = |name: &str| threads.get(name).is_none_or(|thread| thread.is_due(at));
         for (name, answer) in task_dumps::ask_some(own_stack, is_due) {
@@ -144,7 +146,8 @@ pub(crate) fn profile(
             thread.take_answer(&mut frames, at);
         }
     }
-    let (mut samples, mut silent) = (Vec::new(), Vec::new());
+    let mut samples = Vec::new();
+    let mut silent = Vec::new();
     for (name, mut thread) in threads {
         thread.count_until(at);
         if thread.totals.is_empty() {

@@ -50,7 +50,8 @@ pub fn slowest(
         instance_id: instance_id.unwrap_or_default().into(),
         limit: limit.into(),
     };
-    let (mut all, mut gaps) = (ClientReports::default(), Vec::new());
+    let mut all = ClientReports::default();
+    let mut gaps = Vec::new();
     all.fenced_nodes = first.fenced_nodes;
     for broker in first.brokers {
         match client.impatiently(|client| ask(client, Some(broker), &request)) {
@@ -69,7 +70,8 @@ pub fn slowest(
         }
     }
     // A node still has the last push of a client that has moved to another one.
-    let (mut seen, listed) = (BTreeSet::new(), all.items.len());
+    let mut seen = BTreeSet::new();
+    let listed = all.items.len();
     all.items.sort_by_key(|it| it.age_ms);
     all.items
         .retain(|it| seen.insert((it.tenant.clone(), it.user.clone(), it.instance_id.clone())));

@@ -43,7 +43,8 @@ impl DecommissionPlan {
     /// Lets the node get no new work. One that has just died counts as running for some seconds,
     /// and needs no maintenance after them.
     pub fn begin(&self, client: &mut Client) -> Result<()> {
-        let (retry, mut is_needed) = (Retry::within(FENCED_WITHIN), self.needs_maintenance);
+        let retry = Retry::within(FENCED_WITHIN);
+        let mut is_needed = self.needs_maintenance;
         while is_needed {
             match client.impatiently(|client| set_maintenance(client, &self.node, true)) {
                 Err(error) if error.kind == ErrorKind::Unavailable => {
@@ -119,7 +120,8 @@ impl DecommissionProgress {
 /// Where the partitions of a node go. One that is on its way to a dead node gets another.
 fn left(survey: &Survey, from: &Node) -> Result<Plan> {
     let leaves = |partition: usize, node: usize| {
-        let (partition, node) = (&survey.partitions[partition], &survey.nodes[node]);
+        let partition = &survey.partitions[partition];
+        let node = &survey.nodes[node];
         let never_arrives = node.brokers.is_empty() && node.is_among(&partition.awaited);
         node.number == from.number || (never_arrives && from.is_among(&partition.replicas))
     };

@@ -70,7 +70,8 @@ impl ChosenDisk {
             let message = "this needs cluster version 4; upgrade all nodes, and finalize";
             return Err(ErrorKind::Conflict.because(message.to_owned()));
         }
-        let (number, all) = (node.number, client.node_disks(node.brokers[0].id, false)?);
+        let number = node.number;
+        let all = client.node_disks(node.brokers[0].id, false)?;
         let Some(at) = all
             .iter()
             .position(|it| Path::new(&it.path) == Path::new(directory))
@@ -128,7 +129,8 @@ impl ChosenDisk {
         let node = survey.node_of(self.node.ids.start);
         let here = { survey.partitions.iter() }
             .filter(|it| node.is_some_and(|node| it.disks.contains(&(node, self.at))));
-        let (seen, moves) = (here.count() as u64, survey.named(&self.left(&survey)?));
+        let seen = here.count() as u64;
+        let moves = survey.named(&self.left(&survey)?);
         // Replicas may have moved since the disk was found.
         let now = ChosenDisk::find(client, self.node.number, &self.disk().path)?;
         let all = now.disk().replica_count.min(self.disk().replica_count);
@@ -157,7 +159,8 @@ impl ChosenDisk {
             let checkup = Checkup::of(client, &now.node);
             let former = checkup.former_replicas();
             let [copying, sourceless] = now.unfinished(client, former.is_some())?;
-            let (path, left) = (&self.disk().path, now.disk().replica_count);
+            let path = &self.disk().path;
+            let left = now.disk().replica_count;
             let failure = if sourceless.count() > 0 {
                 looks_without_source += 1;
                 (looks_without_source > LOOKS_WITHOUT_SOURCE_MAX).then(|| format!(
@@ -214,7 +217,8 @@ impl ChosenDisk {
     }
 
     fn left(&self, survey: &Survey) -> Result<Plan> {
-        let (mut layout, number) = (survey.layout.clone(), self.node.number);
+        let mut layout = survey.layout.clone();
+        let number = self.node.number;
         let node = survey.node_of(self.node.ids.start);
         let Some(node) = node.filter(|node| self.at < layout.nodes[*node].disks.len()) else {
             let message = format!("node {number} does not answer, so no further replicas move");

@@ -97,7 +97,8 @@ fn ask_each<T>(
     ids: &[String],
     ask: impl Fn(&mut Client, &str) -> Result<T, ClientError>,
 ) -> Gathered<BTreeMap<String, T>> {
-    let (mut found, mut gaps) = (BTreeMap::new(), Vec::<Gap>::new());
+    let mut found = BTreeMap::new();
+    let mut gaps = Vec::<Gap>::new();
     for (at, id) in ids.iter().enumerate() {
         match ask(client, id) {
             Ok(answer) => drop(found.insert(id.clone(), answer)),

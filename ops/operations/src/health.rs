@@ -62,7 +62,8 @@ fn crowded_rack(nodes: &[Node]) -> Option<(i32, HealthProblem)> {
                 voters.len(),
                 some_of(here.iter())
             );
-            let (code, is_severe) = ("quorum_rack".to_owned(), false);
+            let code = "quorum_rack".to_owned();
+            let is_severe = false;
             (first.number, HealthProblem { code, is_severe, message })
         })
     })

@@ -39,7 +39,8 @@ pub fn set_maintenance(client: &mut Client, node: &Node, is_on: bool) -> Result<
 
 /// Waits until a node in maintenance leads no partition.
 pub fn await_handover(client: &mut Client, node: &Node) -> Result<()> {
-    let (number, began) = (node.number, Instant::now());
+    let number = node.number;
+    let began = Instant::now();
     loop {
         let topics = client.list_topics()?;
         let partitions = topics.iter().flat_map(|topic| topic.partitions.values());
@@ -136,7 +137,8 @@ pub fn check_removable(
     topics: &[Topic],
     last_copies: LastCopies,
 ) -> Result<()> {
-    let (number, replicas) = (node.number, node.holdings(topics).replicas);
+    let number = node.number;
+    let replicas = node.holdings(topics).replicas;
     if replicas > 0 || node.runs() {
         return Err(ErrorKind::Conflict.because(format!(
             "node {number} runs or has replicas ({replicas}); decommission it, then stop it"
@@ -158,7 +160,8 @@ pub fn is_removable(client: &mut Client, node: &Node, topics: Option<&[Topic]>) 
 
 /// Removes a node that has stopped and holds no replica.
 pub fn remove(client: &mut Client, node: &Node, last_copies: LastCopies) -> Result<()> {
-    let (retry, mut may_be_gone) = (Retry::within(STOPS_WITHIN), false);
+    let retry = Retry::within(STOPS_WITHIN);
+    let mut may_be_gone = false;
     let unregister = match last_copies {
         LastCopies::Keep => Client::unregister_broker,
         LastCopies::GiveUp => Client::abandon_broker,

@@ -102,7 +102,8 @@ fn next<'a>(survey: &Survey, plan: &'a Plan) -> Vec<&'a Move> {
 
 /// How many partitions are left, and which nodes they wait for.
 fn progress(survey: &Survey, left: &[Move]) -> String {
-    let (mut stuck, mut nodes) = (0, BTreeSet::new());
+    let mut stuck = 0;
+    let mut nodes = BTreeSet::new();
     for partition in left.iter().map(|(at, _)| &survey.partitions[*at]) {
         let needed = match (partition.has_leader, partition.is_moving) {
             (false, _) => &partition.replicas,

@@ -80,7 +80,8 @@ impl Node {
     /// All nodes, by their numbers. Afterwards the client knows their brokers.
     pub fn all(client: &mut Client) -> Result<Vec<Node>> {
         client.metadata(Some(&[]))?;
-        let (quorum, cluster) = (client.describe_quorum()?, client.describe_cluster()?);
+        let quorum = client.describe_quorum()?;
+        let cluster = client.describe_cluster()?;
         let mut firsts = [&*quorum.voters, &*quorum.observers].concat();
         firsts.sort_unstable();
         let are_cores = firsts.iter().all(|id| id.0 % CORES_PER_NODE_MAX == 0);

@@ -44,7 +44,8 @@ impl QuotaHolder {
             text.parse::<IpAddr>()
                 .map_or(text, |it| it.to_canonical().to_string())
         });
-        let (mut entity, wrong) = (QuotaEntity::new(), ErrorKind::Invalid);
+        let mut entity = QuotaEntity::new();
+        let wrong = ErrorKind::Invalid;
         for (kind, name, is_default) in [
             ("user", self.user, self.default_user),
             ("client-id", self.client_id, self.default_client_id),
@@ -79,7 +80,8 @@ pub fn set(
     changes: &[(&str, Option<f64>)],
     dry_run: bool,
 ) -> Result<()> {
-    let (known, wrong) = (KEYS.join(", "), ErrorKind::Invalid);
+    let known = KEYS.join(", ");
+    let wrong = ErrorKind::Invalid;
     if changes.is_empty() {
         return Err(wrong.because(format!("name at least one of {known}")));
     }

@@ -83,7 +83,8 @@ pub fn begin(
     moves: Vec<(TopicPartition, Holders)>,
     dry_run: bool,
 ) -> Result<Vec<PlannedReassignment>> {
-    let (nodes, mut planned) = (Node::all(client)?, Vec::new());
+    let nodes = Node::all(client)?;
+    let mut planned = Vec::new();
     for (partition, holders) in moves {
         let from = look_up(client, &partition)?.replicas;
         let to = holders.brokers(client, &from)?;

@@ -77,7 +77,8 @@ impl Recording {
         let mut notes: Vec<_> = deletions.iter().map(Deletion::to_string).collect();
         let mut ranges = Vec::new();
         for (one, start) in starts {
-            let (start, until) = (start.max(logs[&one].start), ends[&one]);
+            let start = start.max(logs[&one].start);
+            let until = ends[&one];
             let end = until.min(stable[&one]);
             if end < until && start < until {
                 notes.push(range.check_held_back(&one, start, end..until)?);
@@ -175,7 +176,8 @@ impl Recording {
             partition_bytes_max: i32::try_from(bytes_each.clamp(64 << 10, 1 << 20)).unwrap_or(0),
             ..FetchBounds::default()
         };
-        let (mut consumer, mut open) = (client.consumer(config).with_bounds(bounds), Vec::new());
+        let mut consumer = client.consumer(config).with_bounds(bounds);
+        let mut open = Vec::new();
         for (source, (one, range)) in self.ranges.iter().enumerate() {
             consumer.assign(one.clone(), Start::Offset(range.start));
             open.push(OpenSource {
@@ -203,7 +205,8 @@ impl Recording {
             }
             it.is_paused = !it.is_paused;
         }
-        let (mut cuts, mut failure) = (BTreeMap::new(), None);
+        let mut cuts = BTreeMap::new();
+        let mut failure = None;
         consumer.poll(&mut |one, batch, record| {
             let found = self.ranges.binary_search_by(|(known, _)| known.cmp(one));
             let source = found.expect("only these partitions are assigned");

@@ -11,7 +11,8 @@ use crate::{ErrorKind, Field, Result, Watcher, topics};
 
 /// Whether a topic has this replication factor, or gets it as nodes join.
 pub fn has_factor(client: &mut Client, topic: &Topic, factor: i16) -> Result<bool> {
-    let (name, count) = (&*topic.name, usize::try_from(factor).ok());
+    let name = &*topic.name;
+    let count = usize::try_from(factor).ok();
     Ok(match client.wanted_replicas(&[name])?.remove(name) {
         None => topic
             .partitions

@@ -124,7 +124,8 @@ impl RestartSafety {
             ))
         });
         // The metadata still show a node in service that has just failed.
-        let (mut present, mut cut) = (nodes.to_vec(), Vec::new());
+        let mut present = nodes.to_vec();
+        let mut cut = Vec::new();
         for other in present.iter_mut().filter(|other| other.number != number) {
             let checkup = Checkup::of(client, other);
             if checkup.is_failing() {
@@ -176,10 +177,8 @@ fn affected(
         {
             let is_in_sync = node.is_among(&one.in_sync);
             caught_up &= is_in_sync && one.leader.is_some();
-            let (left, others) = (
-                one.in_sync.iter().filter(stays).count(),
-                one.replicas.len() - 1,
-            );
+            let left = one.in_sync.iter().filter(stays).count();
+            let others = one.replicas.len() - 1;
             // The setting never asks for more than the partition has.
             let needed = minimums
                 .get(&*topic.name)
@@ -232,10 +231,8 @@ fn judge(
         "min.insync.replicas needs every replica of",
     ));
     let has_a_say = |node: &&Node| node.votes();
-    let (voters, left) = (
-        nodes.iter().filter(has_a_say).count(),
-        running_beside(node, nodes).filter(has_a_say).count(),
-    );
+    let voters = nodes.iter().filter(has_a_say).count();
+    let left = running_beside(node, nodes).filter(has_a_say).count();
     if runs && !has_controller {
         let message = "no controller answers; start more than half of the voters".to_owned();
         reasons.push(Finding {

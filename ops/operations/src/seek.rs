@@ -131,7 +131,8 @@ impl SeekPlan {
         committed: &Offsets,
         found: &Offsets,
     ) -> Result<SeekPlan> {
-        let (mut all, mut wanted) = (SeekPlan::default(), Offsets::new());
+        let mut all = SeekPlan::default();
+        let mut wanted = Offsets::new();
         for (partition, range) in ranges {
             let known = PartitionFacts {
                 earliest: range.start,

@@ -174,7 +174,8 @@ impl Survey {
         partition: Surveyed,
         is_behind: impl Fn(&BrokerId) -> bool,
     ) -> Result<()> {
-        let (mut replicas, mut behind) = (Vec::new(), Vec::new());
+        let mut replicas = Vec::new();
+        let mut behind = Vec::new();
         for broker in &partition.target {
             let node = self.node_of(*broker).ok_or_else(|| {
                 let name = &partition.name;
@@ -224,7 +225,8 @@ impl Survey {
     pub(crate) fn moves(&self, planned: Vec<PlannedMove>) -> Plan {
         let mut plan = Plan::default();
         for one in planned {
-            let (at, bytes) = (one.partition, self.layout.bytes_to_copy(&one));
+            let at = one.partition;
+            let bytes = self.layout.bytes_to_copy(&one);
             let Surveyed {
                 replicas,
                 target,
@@ -236,10 +238,8 @@ impl Survey {
                 let node = &self.nodes[site.node];
                 let own = replicas.iter().find(|id| node.ids.contains(id)).copied();
                 let kept = own.filter(|_| !node.is_among(target));
-                let (broker, known) = (
-                    kept.unwrap_or_else(|| self.broker(site)),
-                    &self.disks[site.node],
-                );
+                let broker = kept.unwrap_or_else(|| self.broker(site));
+                let known = &self.disks[site.node];
                 let is_new = kept.is_none() && !self.layout.partitions[at].replicas.contains(&site);
                 if is_new && known.len() > 1 {
                     let directory = (broker, known[site.disk].path.clone());

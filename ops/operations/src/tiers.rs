@@ -100,7 +100,8 @@ pub fn unreadable(client: &mut Client, positions: &[(TopicPartition, Start)]) ->
 /// The same for a reader that may only be idle. It costs one request to each leader, unless a
 /// position needs a store that fails.
 pub fn blocked_by_store(client: &mut Client, positions: &[(TopicPartition, Start)]) -> Vec<Gap> {
-    let (statuses, mut suspects) = (statuses_at(client, positions), positions.to_vec());
+    let statuses = statuses_at(client, positions);
+    let mut suspects = positions.to_vec();
     suspects.retain(|position| needs_failing_store(&statuses, position));
     unreadable(client, &suspects)
 }

@@ -135,7 +135,8 @@ fn dormant_in_groups(client: &mut Client, suffix: &str) -> Result<Vec<String>> {
 fn sentences<'a>(entries: impl Iterator<Item = &'a ConfigEntry>, owner: &str) -> Vec<String> {
     let dormant = entries.filter(|it| counts_from_fifth_version(&it.name));
     let sentences = dormant.filter_map(|it| {
-        let (name, value) = (&it.name, it.value.as_ref()?);
+        let name = &it.name;
+        let value = it.value.as_ref()?;
         Some(format!(
             "{name}={value} of {owner} begins to count with cluster version 5"
         ))

@@ -302,11 +302,13 @@ impl ProfileFile {
     pub fn profile(&self) -> Result<Profile, ProfileFault> {
         let mut security = Security::default();
         if self.has_tls() {
-            let (certificate, key) = (self.pem("cert")?, self.pem("key")?);
+            let certificate = self.pem("cert")?;
+            let key = self.pem("key")?;
             if certificate.is_some() != key.is_some() {
                 return Err(ProfileFault::HalfPair);
             }
-            let (trusted, identity) = (self.pem("ca")?, certificate.zip(key));
+            let trusted = self.pem("ca")?;
+            let identity = certificate.zip(key);
             security.tls = Some(if self.values.contains_key("any_host") {
                 ANY_HOST_WARNING.call_once(|| eprintln!("{ANY_HOST}"));
                 client_for_any_host(trusted, identity)?

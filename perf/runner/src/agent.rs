@@ -246,7 +246,8 @@ impl RemoteCrew {
     }
 
     fn ask<T: DeserializeOwned>(&mut self, request: &impl Serialize) -> Result<T, PerfError> {
-        let (channel, name) = (&mut self.channel, &self.name);
+        let channel = &mut self.channel;
+        let name = &self.name;
         let answer = channel
             .send(request)
             .and_then(|()| channel.receive(MESSAGE_BYTES_MAX));

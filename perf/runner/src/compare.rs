@@ -61,7 +61,8 @@ pub(crate) fn compare(
     first_round.window.bytes_min = 0;
     first_round.window.duration = plan.window.duration.min(FIRST_ROUND_MAX);
     let headline = p99.map_or(plan.scenario.headline, |_| search::HEADLINE);
-    let (name, mut measured) = (plan.label(), Vec::new());
+    let name = plan.label();
+    let mut measured = Vec::new();
     for pair in 0..=pairs {
         let round = match pair {
             0 => "warm-up".to_owned(),
@@ -113,7 +114,9 @@ pub(crate) fn compare(
 /// Runs that do not count. A JVM gets them until its cost is level, because it can pass the warm-up
 /// before it has begun to optimize. Returns the last one.
 fn rehearse(runner: &Runner, subject: &mut Subject, plan: &Plan) -> Result<RunResult, PerfError> {
-    let (began, mut costs, mut records) = (Instant::now(), Vec::new(), 0);
+    let began = Instant::now();
+    let mut costs = Vec::new();
+    let mut records = 0;
     loop {
         let run = runner.measure(subject, plan)?;
         let cost = run.figures.get("broker_cpu_us_per_record").copied();

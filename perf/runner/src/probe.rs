@@ -59,7 +59,8 @@ pub(crate) fn sustained_limits(
     stop: &AtomicBool,
 ) -> io::Result<Figures> {
     let mut memory = random_memory();
-    let (block, half) = (&*aligned(&mut memory), time / 2);
+    let block = &*aligned(&mut memory);
+    let half = time / 2;
     let space = statvfs(dir)?;
     let bytes_max = SUSTAINED_FILE_BYTES_MAX.min(space.f_bavail * space.f_frsize / 4);
     let go_on = || {
@@ -70,7 +71,9 @@ pub(crate) fn sustained_limits(
         }
     };
     let temporary = temporary_file(dir)?;
-    let (file, began, mut bytes) = (open_synced(temporary.path())?, Instant::now(), 0);
+    let file = open_synced(temporary.path())?;
+    let began = Instant::now();
+    let mut bytes = 0;
     while bytes < (DISK_THREADS * LARGE_BYTES) as u64 || bytes < bytes_max && began.elapsed() < half
     {
         go_on()?;
@@ -148,7 +151,8 @@ fn aligned(memory: &mut [u8]) -> &mut [u8] {
 
 /// The times of a step in milliseconds, the shortest first. There is at least one.
 fn times_ms(each: Duration, mut step: impl FnMut(usize) -> io::Result<()>) -> io::Result<Vec<f64>> {
-    let (began, mut times) = (Instant::now(), Vec::new());
+    let began = Instant::now();
+    let mut times = Vec::new();
     while times.is_empty() || began.elapsed() < each {
         let before = Instant::now();
         step(times.len())?;
@@ -167,7 +171,8 @@ fn megabytes_per_second(
     each: Duration,
     mut step: impl FnMut(usize) -> io::Result<()>,
 ) -> io::Result<f64> {
-    let (began, mut steps) = (Instant::now(), 0);
+    let began = Instant::now();
+    let mut steps = 0;
     while steps == 0 || began.elapsed() < each {
         step(steps)?;
         steps += 1;

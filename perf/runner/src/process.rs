@@ -82,7 +82,9 @@ impl Processes {
     /// `None` without processes, or if one has ended.
     pub(crate) fn usage(&self) -> Option<Usage> {
         self.0.first()?;
-        let (mut user_seconds, mut cpu_seconds, mut disk_bytes) = (0.0, 0.0, Some((0, 0)));
+        let mut user_seconds = 0.0;
+        let mut cpu_seconds = 0.0;
+        let mut disk_bytes = Some((0, 0));
         for id in &self.0 {
             let stat = fs::read_to_string(format!("/proc/{id}/stat")).ok()?;
             let (user, system) = cpu_times(&stat)?;
@@ -153,7 +155,9 @@ fn cpu_times(stat: &str) -> Option<(f64, f64)> {
 pub(crate) fn machine_time() -> Option<(f64, usize)> {
     let stat = fs::read_to_string("/proc/stat").ok()?;
     let ticks = |at| stat.split_whitespace().nth(at)?.parse::<f64>().ok();
-    let (user, nice, stolen) = (ticks(1)?, ticks(2)?, ticks(8)?);
+    let user = ticks(1)?;
+    let nice = ticks(2)?;
+    let stolen = ticks(8)?;
     Some((
         (user + nice + stolen) / TICKS_PER_SECOND,
         stat.matches("\ncpu").count(),
@@ -246,7 +250,9 @@ fn socket_at(address: &impl ToSocketAddrs, wanted_state: &str) -> Option<PathBuf
     ["/proc/net/tcp", "/proc/net/tcp6"].iter().find_map(|path| {
         fs::read_to_string(path).ok()?.lines().find_map(|line| {
             let words: Vec<_> = line.split_whitespace().collect();
-            let (local, state, inode) = (words.get(1)?, words.get(3)?, words.get(9)?);
+            let local = words.get(1)?;
+            let state = words.get(3)?;
+            let inode = words.get(9)?;
             let is_it = names.iter().any(|name| name == local) && *state == wanted_state;
             is_it.then(|| format!("socket:[{inode}]").into())
         })

@@ -34,9 +34,11 @@ pub(crate) fn find_max(
     plan: &Plan,
     p99: Duration,
 ) -> Result<RunResult, PerfError> {
-    let (mut plan, bound_ms) = (plan.clone(), p99.as_secs_f64() * 1e3);
+    let mut plan = plan.clone();
+    let bound_ms = p99.as_secs_f64() * 1e3;
     let figure = |run: &RunResult, name: &str| run.figures.get(name).copied();
-    let (duration, floor) = (plan.window.duration, lowest_rate(&plan));
+    let duration = plan.window.duration;
+    let floor = lowest_rate(&plan);
     // The closed loop sets the ceiling, so it sends all of a shape too.
     let shape = plan.workload.records.shape.as_ref();
     let shape = shape.filter(|_| plan.scenario.stress.is_none());
@@ -71,7 +73,8 @@ pub(crate) fn find_max(
         let p99_ms = figure(&run, "end_to_end_p99_ms").or(figure(&run, "produce_p99_ms"));
         let p99_ms = p99_ms.unwrap_or(f64::MAX);
         let holds = p99_ms <= bound_ms && figure(&run, "unsent_records").is_none();
-        let (shown, word) = (number(p99_ms), if holds { "holds" } else { "fails" });
+        let shown = number(p99_ms);
+        let word = if holds { "holds" } else { "fails" };
         runner.say(&format!(
             "{} records/s: p99 {shown} ms, {word}",
             whole(rate)

@@ -115,7 +115,8 @@ impl Shape {
             compressed_percent: 100,
             checksum: 0,
         };
-        let (mut next, mut line) = (ShapePart::Version, Vec::new());
+        let mut next = ShapePart::Version;
+        let mut line = Vec::new();
         let mut digest = Digest::new(CrcAlgorithm::Crc32Iscsi);
         for number in 1_u64.. {
             line.clear();

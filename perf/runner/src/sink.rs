@@ -109,7 +109,8 @@ impl SinkState {
 
     fn serve(&self, mut stream: &TcpStream) -> Served<()> {
         stream.set_nodelay(true)?;
-        let (mut input, mut buffer) = (BufReader::new(stream), Vec::new());
+        let mut input = BufReader::new(stream);
+        let mut buffer = Vec::new();
         loop {
             let mut length = [0; LENGTH_BYTES];
             input.read_exact(&mut length)?;
@@ -121,10 +122,12 @@ impl SinkState {
     }
 
     fn answer(&self, request: &[u8]) -> Served<Vec<u8>> {
-        let (reader, mut writer) = (&mut Reader::new(request), Writer::new());
+        let reader = &mut Reader::new(request);
+        let mut writer = Writer::new();
         let header = RequestHeader::read(reader)?;
         let api = ApiKey::from_i16(header.api_key).ok_or("unknown API")?;
-        let (out, version) = (&mut writer, header.api_version);
+        let out = &mut writer;
+        let version = header.api_version;
         frame::response_header(out, api, version, header.correlation_id);
         match api {
             ApiKey::Produce => self

@@ -100,7 +100,8 @@ impl StageSums {
             .iter()
             .filter_map(|(place, (seconds, requests))| {
                 let earlier = before.stages.get(place).copied().unwrap_or_default();
-                let ((request, name), requests) = (STAGES[*place], requests - earlier.1);
+                let (request, name) = STAGES[*place];
+                let requests = requests - earlier.1;
                 (requests > 0.0).then(|| Stage {
                     request,
                     name,

@@ -158,7 +158,8 @@ pub(crate) struct PauseWatch {
 impl PauseWatch {
     /// `dir` is a folder on the disk to watch.
     pub(crate) fn start(origin: Instant, dir: Option<&Path>) -> PauseWatch {
-        let (stop, allowed) = (Arc::<AtomicBool>::default(), sched_getaffinity(None));
+        let stop = Arc::<AtomicBool>::default();
+        let allowed = sched_getaffinity(None);
         let named = |name: &str| thread::Builder::new().name(name.to_owned());
         let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_ok_and(|set| set.is_set(*cpu)));
         let cpus = cpus.take(WATCHED_CPUS_MAX).filter_map(|cpu| {
@@ -173,7 +174,8 @@ impl PauseWatch {
         });
         let cpus = cpus.collect();
         let disk = dir.and_then(|dir| {
-            let (stop, dir) = (Arc::clone(&stop), dir.to_owned());
+            let stop = Arc::clone(&stop);
+            let dir = dir.to_owned();
             let watcher = move || watch(origin, &stop, Some(BareWriter::create(&dir).ok()?));
             named("perf-disk").spawn(watcher).ok()
         });
@@ -217,7 +219,8 @@ fn watch(origin: Instant, stop: &AtomicBool, mut writer: Option<BareWriter>) -> 
     };
     let read = || read_together(&queued_ns, || nanos(origin.elapsed()));
     thread::sleep(origin.saturating_duration_since(Instant::now()));
-    let (mut pauses, mut before) = (Spans::default(), read()?);
+    let mut pauses = Spans::default();
+    let mut before = read()?;
     while !stop.load(Relaxed) {
         thread::sleep(SLEEP);
         let mut due = before.1 + nanos(SLEEP);
@@ -242,7 +245,8 @@ fn read_together(
     mut now_ns: impl FnMut() -> u64,
 ) -> Option<(u64, u64)> {
     for _ in 0..READINGS_MAX {
-        let (queued, now) = (queued_ns()?, now_ns());
+        let queued = queued_ns()?;
+        let now = now_ns();
         if queued == queued_ns()? {
             return Some((queued, now));
         }
@@ -264,7 +268,8 @@ mod tests {
 
     #[test]
     fn a_reading_is_repeated_if_the_thread_has_waited_within_it() {
-        let (mut queued, mut now) = ([5, 9, 9, 9].into_iter(), [100, 200].into_iter());
+        let mut queued = [5, 9, 9, 9].into_iter();
+        let mut now = [100, 200].into_iter();
         let read = read_together(|| queued.next(), || now.next().unwrap());
         assert_eq!(read, Some((9, 200)));
     }

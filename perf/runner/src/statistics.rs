@@ -26,7 +26,8 @@ impl Spread {
     pub(crate) fn of(values: &[f64]) -> Option<Spread> {
         let mut sorted = values.to_vec();
         sorted.sort_by(f64::total_cmp);
-        let (min, max) = (*sorted.first()?, *sorted.last()?);
+        let min = *sorted.first()?;
+        let max = *sorted.last()?;
         let median = sorted[sorted.len() / 2].midpoint(sorted[(sorted.len() - 1) / 2]);
         Some(Spread { median, min, max })
     }
@@ -60,7 +61,8 @@ impl Spread {
 /// the earlier half, and by over a tenth on average.
 pub(crate) fn still_falls(costs: &[f64]) -> bool {
     let half = costs.len() / 2;
-    let (earlier, later) = (&costs[..half], &costs[costs.len() - half..]);
+    let earlier = &costs[..half];
+    let later = &costs[costs.len() - half..];
     let is_apart = later.iter().all(|it| earlier.iter().all(|then| it < then));
     let sum = |costs: &[f64]| costs.iter().sum::<f64>();
     half > 0 && is_apart && sum(later) * EQUAL_RATIO_MAX < sum(earlier)
@@ -94,7 +96,8 @@ pub(crate) struct Interval {
 impl Interval {
     /// `None` for fewer than three pairs.
     pub(crate) fn of(ratios: &[f64]) -> Option<Interval> {
-        let (pairs, logs) = (ratios.len() as f64, ratios.iter().map(|ratio| ratio.ln()));
+        let pairs = ratios.len() as f64;
+        let logs = ratios.iter().map(|ratio| ratio.ln());
         let freedom = pairs - 1.0;
         let beyond = 1.96 + 2.372 / freedom + 3.1 / freedom.powi(2);
         let student = STUDENT.get(ratios.len().checked_sub(3)?).unwrap_or(&beyond);
@@ -255,7 +258,8 @@ mod tests {
             (&[70.0, 80.0, 105.0], &[85.0, 100.0, 110.0], true, false),
         ];
         for (now, then, more_is_better, expected) in table {
-            let (now, then) = (Spread::of(now).unwrap(), Spread::of(then).unwrap());
+            let now = Spread::of(now).unwrap();
+            let then = Spread::of(then).unwrap();
             let found = now.regressed_from(then, more_is_better, 0.1);
             assert_eq!(found, expected, "{now:?} {then:?}");
         }

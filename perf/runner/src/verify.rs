@@ -108,7 +108,8 @@ pub(crate) fn settle(
     {
         let streak = found.get(&(reader, one.partition, one.writer));
         let Streak { first, next } = streak.copied().unwrap_or_default();
-        let (acknowledged, sent) = (one.acknowledged, one.sent);
+        let acknowledged = one.acknowledged;
+        let sent = one.sent;
         let what = if next < acknowledged {
             format!("records are lost: {acknowledged} were acknowledged, and the log has {next}")
         } else if next > sent {

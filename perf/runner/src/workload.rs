@@ -253,7 +253,9 @@ impl Workload {
     }
 
     pub(crate) fn check_ranges(&self) -> Result<(), PerfError> {
-        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let records = &self.records;
+        let produce = &self.produce;
+        let consume = &self.consume;
         let or_one = |count: Option<u32>| u64::from(count.unwrap_or(1));
         let replicas = self.topic.replicas.unwrap_or(1);
         let transaction = or_one(produce.transaction_records);
@@ -297,7 +299,9 @@ impl Workload {
     /// Refuses numbers out of range, and combinations that measure nothing.
     pub(crate) fn check(&self) -> Result<(), PerfError> {
         self.check_ranges()?;
-        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let records = &self.records;
+        let produce = &self.produce;
+        let consume = &self.consume;
         let has_backlog = consume.readers > 0 && self.topic.fill_bytes > 0;
         let compacts = |it: &(String, String)| it.0 == "cleanup.policy" && it.1.contains("compact");
         let refusal = if Codec::from_name(&records.compression).is_none() {
@@ -352,7 +356,9 @@ impl Workload {
 
     fn java_refusal(&self) -> Option<String> {
         self.client?;
-        let (records, produce, consume) = (&self.records, &self.produce, &self.consume);
+        let records = &self.records;
+        let produce = &self.produce;
+        let consume = &self.consume;
         let lacking = [
             (
                 produce.producers == 0 || self.topic.fill_bytes > 0,

@@ -268,7 +268,9 @@ impl Challenge {
         if nonce != self.nonce && nonce.strip_prefix(&self.first.nonce) != Some(&self.nonce) {
             return Err(ScramError::Nonce);
         }
-        let (credential, hash, proof) = (&self.credential, self.credential.hash, decoded(proof)?);
+        let credential = &self.credential;
+        let hash = self.credential.hash;
+        let proof = decoded(proof)?;
         let all = format!("{},{},{signed}", self.first.bare, self.sent);
         let client_key = xor(&proof, &hash.sign(&credential.stored_key, all.as_bytes()));
         let is_right = are_equal(&hash.digest(&client_key), &credential.stored_key);
@@ -311,7 +313,8 @@ impl ScramClient {
         message: &[u8],
         salted: impl FnOnce(&[u8], u32) -> Vec<u8>,
     ) -> Result<(ServerProof, Vec<u8>), ScramError> {
-        let (text, hash) = (text(message)?, self.hash);
+        let text = text(message)?;
+        let hash = self.hash;
         let [nonce, salt, iterations] = attributes(text, ["r=", "s=", "i="])?;
         if !nonce.starts_with(&self.nonce) {
             return Err(ScramError::Nonce);

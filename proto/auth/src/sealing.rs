@@ -81,7 +81,8 @@ impl MessageEncrypter for Sealer {
         message: OutboundPlainMessage<'_>,
         sequence: u64,
     ) -> Result<OutboundOpaqueMessage, Error> {
-        let (text_bytes, kind) = (message.payload.len(), message.typ.to_array());
+        let text_bytes = message.payload.len();
+        let kind = message.typ.to_array();
         let total = self.encrypted_payload_len(text_bytes);
         let nonce = aead::Nonce::assume_unique_for_key(Nonce::new(&self.1, sequence).0);
         let aad = Aad::from(make_tls13_aad(total));
@@ -100,7 +101,8 @@ impl MessageEncrypter for Sealer {
         };
         sealed.map_err(|_| Error::EncryptError)?;
         // On the wire, each record of TLS 1.3 looks like data of TLS 1.2.
-        let (kind, version) = (ContentType::ApplicationData, ProtocolVersion::TLSv1_2);
+        let kind = ContentType::ApplicationData;
+        let version = ProtocolVersion::TLSv1_2;
         Ok(OutboundOpaqueMessage::new(kind, version, record))
     }
 

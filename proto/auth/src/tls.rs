@@ -25,7 +25,8 @@ use crate::verifier::{ClientVerifier, ServerVerifier};
 /// Gives each marker of a PEM text a line of its own. People join files that lack a last newline or
 /// begin with a byte order mark, and paste them indented or on one line.
 fn tidied(pem: &[u8]) -> Vec<u8> {
-    let (text, mut tidy) = (String::from_utf8_lossy(pem), String::new());
+    let text = String::from_utf8_lossy(pem);
+    let mut tidy = String::new();
     let lines: Vec<&str> = text
         .lines()
         .filter(|line| !line.trim_start().starts_with('#'))

@@ -208,7 +208,8 @@ impl ServerVerifier {
         if let Some(pinned) = &pinned {
             pinned.check_use(SERVER_AUTH, now)?;
         } else {
-            let (parsed, roots) = (ParsedCertificate::try_from(shown)?, &self.trusted.roots);
+            let parsed = ParsedCertificate::try_from(shown)?;
+            let roots = &self.trusted.roots;
             verify_server_cert_signed_by_trust_anchor(
                 &parsed,
                 roots,

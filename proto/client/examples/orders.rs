@@ -21,7 +21,8 @@ async fn main() -> Result<(), ClientError> {
 }
 
 pub(crate) async fn confirm_all(cluster: &Cluster) -> Result<(), ClientError> {
-    let (limit, config) = (Duration::from_secs(30), ProducerConfig::default());
+    let limit = Duration::from_secs(30);
+    let config = ProducerConfig::default();
     let mut producer = cluster
         .exactly_once_producer("confirmer", limit, config)
         .await?;
@@ -47,7 +48,8 @@ async fn confirm(
     producer: &mut ExactlyOnceProducer,
 ) -> Result<usize, ClientError> {
     let mut next = timeout(Duration::from_secs(5), consumer.recv()).await;
-    let (end, mut count) = (Instant::now() + Duration::from_millis(100), 0);
+    let end = Instant::now() + Duration::from_millis(100);
+    let mut count = 0;
     producer.begin().await?;
     while let Ok(order) = next {
         let order = order?;

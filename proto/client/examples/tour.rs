@@ -76,7 +76,8 @@ fn copy(reading: &mut Client, writing: &mut Client) -> Result<(), ClientError> {
     let mut consumer = reading.group_consumer("copiers", &["orders"], Start::Earliest, committed);
     let mut copied = 0;
     while copied < ORDERS.len() {
-        let (mut values, mut offsets) = (Vec::new(), BTreeMap::new());
+        let mut values = Vec::new();
+        let mut offsets = BTreeMap::new();
         consumer.poll(&mut |partition, _batch, record| {
             values.push(record.value.unwrap_or_default().to_vec());
             offsets.insert(partition.clone(), record.offset.next());

@@ -40,7 +40,8 @@ async fn main() -> TradingResult<()> {
 pub(crate) async fn feed(cluster: &Cluster) -> TradingResult<()> {
     let producer = cluster.producer(ProducerConfig::default());
     for number in 0..TRADES {
-        let (cents, size) = (10_000 + (number % 200 - 100).abs(), 1 + number % 7);
+        let cents = 10_000 + (number % 200 - 100).abs();
+        let size = 1 + number % 7;
         let trade = format!(r#"{{"cents":{cents},"size":{size}}}"#);
         let record = OutgoingRecord::to("feed").partition(number % 2);
         producer.send(record.key("ACME").value(&trade)).await?;
@@ -143,7 +144,9 @@ async fn lead(
 /// rises. Returns its profit in cents.
 pub(crate) async fn strategy(cluster: &Cluster) -> TradingResult<i64> {
     let mut trades = cluster.consumer(ConsumerOptions::of_topics(&["test-trades"]))?;
-    let (mut last, mut holds, mut profit) = (None, false, 0);
+    let mut last = None;
+    let mut holds = false;
+    let mut profit = 0;
     for _ in 0..TRADES {
         let trade = trades.recv().await?;
         let text = str::from_utf8(trade.value().unwrap_or_default())?;

@@ -442,7 +442,8 @@ impl Consumer {
         };
         let mut aborted = AbortFilter::new(self.config.isolation, fetched.aborted);
         let mut count = 0;
-        let (mut whole, mut goes_on) = (0_usize, true);
+        let mut whole = 0_usize;
+        let mut goes_on = true;
         for batch in Batches::new(fetched.records) {
             let outcome = batch.and_then(|batch| {
                 batch.verify()?;

@@ -136,7 +136,8 @@ impl Inbound {
         }
         let Some(frame) = rest.get(..length) else {
             if length > READ_BYTES {
-                let (bytes, filled) = (rest.to_vec(), rest.len());
+                let bytes = rest.to_vec();
+                let filled = rest.len();
                 self.large = Some(LargeFrame {
                     bytes,
                     filled,

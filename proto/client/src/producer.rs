@@ -326,7 +326,8 @@ impl Producer {
         builder: &mut BatchBuilder,
         now_ms: u64,
     ) -> Result<BatchId, AppendError> {
-        let (bytes, record_count) = (builder.len(), builder.record_count());
+        let bytes = builder.len();
+        let record_count = builder.record_count();
         self.check_room(bytes)?;
         self.buffered_bytes += bytes;
         let batch = self.begin_batch(partition, Content::Built(builder.build()), now_ms);
@@ -385,7 +386,8 @@ impl Producer {
         if self.identity == Identity::Wanted {
             return Vec::new();
         }
-        let (identity, mut sends) = (self.identity(), Vec::new());
+        let identity = self.identity();
+        let mut sends = Vec::new();
         for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
             let Some(broker) = leader(partition) else {
                 continue;
@@ -414,7 +416,8 @@ impl Producer {
         if self.has_sent_all() {
             return Vec::new();
         }
-        let (identity, mut due) = (self.identity(), Vec::<(BrokerId, Vec<_>)>::new());
+        let identity = self.identity();
+        let mut due = Vec::<(BrokerId, Vec<_>)>::new();
         for (partition, queue) in self.queues.iter_mut().filter(|(_, it)| it.has_unsent()) {
             if let Some(route) = route(partition).filter(|_| self.identity != Identity::Wanted)
                 && let Some(place) = queue.next(&self.config, route, now_ms)
@@ -539,7 +542,8 @@ impl Producer {
         place: usize,
         error: DeliveryError,
     ) -> Option<Delivery> {
-        let (identity, queue) = (self.identity(), self.queues.get_mut(partition)?);
+        let identity = self.identity();
+        let queue = self.queues.get_mut(partition)?;
         let batch = &queue.batches[place];
         let error = if batch.maybe_stored {
             DeliveryError::Unknown

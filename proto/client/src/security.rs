@@ -155,7 +155,8 @@ impl ScramSecret {
 impl Login {
     /// PLAIN sends the password itself. Use it only with TLS.
     pub fn plain(user: &str, password: &str) -> Login {
-        let (user, password) = (user.to_owned(), password.to_owned());
+        let user = user.to_owned();
+        let password = password.to_owned();
         Login(Arc::new(Secret::Plain { user, password }))
     }
 

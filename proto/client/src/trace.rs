@@ -49,7 +49,8 @@ impl TraceContext {
             return None;
         };
         let version = hex(version, 2).filter(|version| *version != 0xff)?;
-        let (trace_id, span_id) = (hex(trace, 32)?, hex(span, 16)?.try_into().ok()?);
+        let trace_id = hex(trace, 32)?;
+        let span_id = hex(span, 16)?.try_into().ok()?;
         let flags = hex(flags, 2)?.try_into().ok()?;
         // Later versions may add fields.
         let is_valid = (fields.len() == 4 || version > 0) && trace_id != 0 && span_id != 0;
@@ -58,7 +59,8 @@ impl TraceContext {
 
     /// Reads the headers of a record. The last `traceparent` counts, and all of `tracestate`.
     pub fn from_headers<'h>(headers: impl IntoIterator<Item = Header<'h>>) -> Option<TraceContext> {
-        let (mut parent, mut states) = (None, Vec::new());
+        let mut parent = None;
+        let mut states = Vec::new();
         for header in headers {
             let text = header.value.and_then(|value| str::from_utf8(value).ok());
             match header.key {

@@ -18,7 +18,8 @@ fn bytes(hex: &str) -> Vec<u8> {
 /// version decodes to the original. The hex values are those of the last versions, in order.
 macro_rules! as_kafka {
     ($topic:ident::$record:ident, $key:expr, $key_hex:literal, $value:expr, $($value_hex:literal),+) => {
-        let (key, value) = ($key, $value);
+        let key = $key;
+        let value = $value;
         let values = [$(bytes($value_hex)),+];
         let mut written = KeyedRecords::default();
         for value_bytes in &values {

@@ -123,7 +123,8 @@ mod tests {
     use super::*;
 
     fn round_trip(codec: Codec, input: &[u8]) {
-        let (mut compressed, mut decompressed) = (vec![], vec![1, 2, 3]);
+        let mut compressed = vec![];
+        let mut decompressed = vec![1, 2, 3];
         compress(codec, input, &mut compressed);
         decompress(
             codec,
@@ -168,7 +169,8 @@ mod tests {
             ..Default::default()
         };
         for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd] {
-            let (mut compressed, mut out) = (vec![], vec![]);
+            let mut compressed = vec![];
+            let mut out = vec![];
             compress(codec, &honest, &mut compressed);
             for limits in [by_size, by_ratio] {
                 let refused = decompress(codec, &compressed, limits, &mut out);

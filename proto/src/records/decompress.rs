@@ -218,7 +218,8 @@ impl<'a> Zstd<'a> {
     }
 
     fn step(&mut self, room: &mut [u8]) -> io::Result<(usize, Progress)> {
-        let (mut written, mut allowed) = (0, STEP_BYTES);
+        let mut written = 0;
+        let mut allowed = STEP_BYTES;
         while written < room.len() && allowed > 0 {
             if self.rest.is_empty() && !self.in_frame {
                 return Ok((written, Progress::Done));
@@ -231,7 +232,8 @@ impl<'a> Zstd<'a> {
             let mut input = InBuffer::around(portion.unwrap_or_default());
             let mut output = OutBuffer::around(room.get_mut(written..).unwrap_or_default());
             let hint = self.decoder.run(&mut input, &mut output)?;
-            let (took, gave) = (input.pos(), output.pos());
+            let took = input.pos();
+            let gave = output.pos();
             self.in_frame = hint != 0;
             if took == 0 && gave == 0 && self.in_frame {
                 return Err(ErrorKind::UnexpectedEof.into());

@@ -67,7 +67,8 @@ fn changed(change: &Change) -> Vec<u8> {
 #[allow(clippy::too_many_lines, reason = "one table")]
 fn what_a_producer_may_not_send_is_refused_by_name() {
     // Proves that each lie of a header gets the error that its Kafka code needs.
-    let (corrupt, invalid) = (RecordsError::Corrupt, RecordsError::Invalid);
+    let corrupt = RecordsError::Corrupt;
+    let invalid = RecordsError::Invalid;
     let length = batch(Codec::None).len();
     let minus_one = &[0xff; 8];
     let cases = [

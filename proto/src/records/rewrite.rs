@@ -116,7 +116,8 @@ mod tests {
                     (after.base_timestamp(), after.max_timestamp()),
                     (5_000, 5_000)
                 );
-                let (mut one, mut other) = (vec![], vec![]);
+                let mut one = vec![];
+                let mut other = vec![];
                 let limits = DecompressLimits::default();
                 let ours = after.records(&mut one, limits).unwrap();
                 let theirs = before.records(&mut other, limits).unwrap();

@@ -431,7 +431,8 @@ mod tests {
                 let length = u32::try_from(length - 12).unwrap();
                 bytes[8..12].copy_from_slice(&length.to_be_bytes());
             }
-            let (ours, theirs) = (scanned(&bytes), read_at_once(&bytes));
+            let ours = scanned(&bytes);
+            let theirs = read_at_once(&bytes);
             assert_eq!(
                 ours.is_ok(),
                 theirs.is_ok(),

@@ -207,7 +207,9 @@ fn strings_of_arrays_have_a_bound_of_their_own() {
 #[test]
 fn long_strings_count_as_several() {
     // Proves what a string counts by its length and its characters, and that null counts nothing.
-    let (name, ascii, other) = ("a".repeat(249), "a".repeat(1_024), "é".repeat(512));
+    let name = "a".repeat(249);
+    let ascii = "a".repeat(1_024);
+    let other = "é".repeat(512);
     for (text, counts) in [
         (None, 0),
         (Some(&name), 1),

@@ -366,7 +366,9 @@ impl Writer {
         write: impl FnOnce(&mut Writer) -> Result<(), EncodeError>,
     ) -> Result<(), EncodeError> {
         self.uvarint(tag);
-        let (at, before, spliced) = (self.out.len(), self.total_len(), self.splices.len());
+        let at = self.out.len();
+        let before = self.total_len();
+        let spliced = self.splices.len();
         // Most sizes take one byte. Reserve one and correct it if necessary.
         self.out.push(0);
         write(self)?;

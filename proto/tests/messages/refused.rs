@@ -38,7 +38,8 @@ macro_rules! each_is_refused {
         let tables = tables();
         let table = |name| tables.iter().find(|table| table.name == name).expect(name);
         $(
-            let (request, response) = (table(stringify!($request)), table(stringify!($response)));
+            let request = table(stringify!($request));
+            let response = table(stringify!($response));
             for version in messages::$request::FIRST..=messages::$request::LAST {
                 let at = format!("{} {version}", request.name);
                 let full = sample(request, version, Make::Full, 1);

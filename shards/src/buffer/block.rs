@@ -107,10 +107,8 @@ impl Raw {
     /// Maps memory from the kernel. Pages are assigned as they are filled, so a request costs only
     /// the memory of the bytes received so far. Freeing returns the memory to the kernel.
     fn mapped(capacity: usize) -> Raw {
-        let (read_write, private) = (
-            libc::PROT_READ | libc::PROT_WRITE,
-            libc::MAP_PRIVATE | libc::MAP_ANONYMOUS,
-        );
+        let read_write = libc::PROT_READ | libc::PROT_WRITE;
+        let private = libc::MAP_PRIVATE | libc::MAP_ANONYMOUS;
         // SAFETY: a new mapping, where the kernel likes.
         let start =
             unsafe { libc::mmap(std::ptr::null_mut(), capacity, read_write, private, -1, 0) };

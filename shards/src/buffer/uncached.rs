@@ -45,7 +45,8 @@ mod tests {
         for (start, length) in
             (0..64).flat_map(|start| [0, 8_191, 8_192, 8_263].map(|length| (start, length)))
         {
-            let (mut found, mut wanted) = (vec![0; 9_000], vec![0; 9_000]);
+            let mut found = vec![0; 9_000];
+            let mut wanted = vec![0; 9_000];
             super::copy(&bytes[3..][..length], &mut found[start..][..length]);
             wanted[start..][..length].copy_from_slice(&bytes[3..][..length]);
             assert!(found == wanted, "{length} bytes at {start}");

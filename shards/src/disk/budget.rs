@@ -88,7 +88,8 @@ pub struct DiskScheduler {
 impl DiskScheduler {
     /// Charges a read or a write. Returns how long to wait before it.
     pub fn charge(&self, work: DiskWork, bytes: u64, now: Instant) -> Duration {
-        let (now_ns, cost) = (now.as_nanos(), bytes + REQUEST_BYTES);
+        let now_ns = now.as_nanos();
+        let cost = bytes + REQUEST_BYTES;
         self.correct(now_ns);
         self.window.other_bytes.fetch_add(cost, Relaxed);
         let turn = self.turns_ns.get(work as usize);
@@ -161,7 +162,8 @@ impl DiskScheduler {
             return;
         }
         let rate_of = |bytes: &AtomicU64| per_second(bytes.swap(0, Relaxed), now_ns - began_ns);
-        let (of_commits, of_others) = (rate_of(&window.commit_bytes), rate_of(&window.other_bytes));
+        let of_commits = rate_of(&window.commit_bytes);
+        let of_others = rate_of(&window.other_bytes);
         smooth(&self.commit_rate, of_commits);
         let total = smooth(&self.total_rate, of_commits + of_others);
         self.peak_rate.fetch_max(total, Relaxed);
@@ -216,7 +218,8 @@ impl CommitMeter {
         began: Instant,
         took: Duration,
     ) {
-        let (took_ns, now_ns) = (nanos(took), (began + took).as_nanos());
+        let took_ns = nanos(took);
+        let now_ns = (began + took).as_nanos();
         let was_quiet = device.others_until_ns.load(Relaxed) <= began.as_nanos();
         let usual = &mut self.usual_ns[(bytes.max(1).ilog2() as usize).min(31)];
         if *usual == 0 {
@@ -268,9 +271,13 @@ mod tests {
     /// A commit comes each millisecond, if any. From the second second on, each worker keeps up to
     /// 30 ms of requests in the queue.
     fn simulate(device_rate: u64, has_commits: bool, workers: &[DiskWork]) -> Outcome {
-        let (device, mut meter, start) = (DiskScheduler::default(), CommitMeter::default(), now());
+        let device = DiskScheduler::default();
+        let mut meter = CommitMeter::default();
+        let start = now();
         let at = |ns: u64| start + Duration::from_nanos(ns);
-        let (mut free_ns, mut commit_ns, mut commits) = (0, 0, Vec::new());
+        let mut free_ns = 0;
+        let mut commit_ns = 0;
+        let mut commits = Vec::new();
         let mut states = vec![(SECOND, 0); workers.len()];
         for now_ns in (0..21 * SECOND).step_by(10_000) {
             if has_commits && now_ns >= commit_ns {
@@ -334,16 +341,16 @@ mod tests {
     #[test]
     fn readers_gain_on_commits_that_are_always_late() {
         for work in [DiskWork::ColdRead, DiskWork::CatchUp] {
-            let (device, mut meter, start) =
-                (DiskScheduler::default(), CommitMeter::default(), now());
+            let device = DiskScheduler::default();
+            let mut meter = CommitMeter::default();
+            let start = now();
             meter.committed(&device, 1 << 20, start, Duration::from_micros(100));
-            let (mut turn, mut read) = (start, 0);
+            let mut turn = start;
+            let mut read = 0;
             // 100 MiB a second are committed.
             for step in 1..=600 {
-                let (began, took) = (
-                    start + step * Duration::from_millis(10),
-                    Duration::from_millis(9),
-                );
+                let began = start + step * Duration::from_millis(10);
+                let took = Duration::from_millis(9);
                 meter.committed(&device, 1 << 20, began, took);
                 let at = began + took;
                 while turn <= at {
@@ -357,7 +364,9 @@ mod tests {
 
     #[test]
     fn commits_that_are_always_late_starve_nothing() {
-        let (device, mut meter, mut at) = (DiskScheduler::default(), CommitMeter::default(), now());
+        let device = DiskScheduler::default();
+        let mut meter = CommitMeter::default();
+        let mut at = now();
         meter.committed(&device, 4_096, at, Duration::from_micros(100));
         for _ in 0..1_000 {
             at = at + device.charge(DiskWork::Merge, 1 << 20, at);

@@ -154,7 +154,8 @@ pub(super) async fn write_and_sync(
         Ok(ring) => ring,
         Err(error) => return (Err(error), Ok(())),
     };
-    let (bytes, file) = (Box::new(bytes), Box::new(Arc::clone(file)));
+    let bytes = Box::new(bytes);
+    let file = Box::new(Arc::clone(file));
     // SAFETY: the write points into the shared memory, which the ring keeps alive with the `Buf`.
     // The sync points to no memory.
     let (written, synced) = unsafe { ring.run_linked((write, bytes), (sync, file)).await };

@@ -79,7 +79,8 @@ fn more_operations_than_a_core_may_have_wait_their_turn() {
             tasks.push(spawn(async move {
                 let mut filling = BufMut::with_capacity(8);
                 filling.extend_from_slice(&number.to_le_bytes());
-                let (at, bytes) = (number * 8, filling.freeze());
+                let at = number * 8;
+                let bytes = filling.freeze();
                 if number % 3 == 0 {
                     file.write_synced(at, &bytes).await.unwrap();
                 } else {

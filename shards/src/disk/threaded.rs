@@ -127,6 +127,7 @@ pub(super) async fn remove_file(path: &Path) -> io::Result<()> {
 }
 
 pub(super) async fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (from.to_owned(), to.to_owned());
+    let from = from.to_owned();
+    let to = to.to_owned();
     FileThreads::run(move || fs::rename(from, to)).await
 }

@@ -63,7 +63,8 @@ impl File {
         let mut memory = BufMut::pooled(ranges.iter().map(length).sum());
         let mut all = memory.split();
         while pieces.peek().is_some() {
-            let (mut reads, mut bytes) = (Vec::new(), 0);
+            let mut reads = Vec::new();
+            let mut bytes = 0;
             while let Some((start, len)) =
                 pieces.next_if(|_| bytes < window_bytes.max(1) && reads.len() < READS_MAX)
             {

@@ -54,7 +54,8 @@ impl Alarm {
                 tv_nsec: at.subsec_nanos().into(),
             },
         };
-        let (timer, flags) = (self.timer.as_raw_fd(), libc::TFD_TIMER_ABSTIME);
+        let timer = self.timer.as_raw_fd();
+        let flags = libc::TFD_TIMER_ABSTIME;
         // SAFETY: `once` is valid to read, and the old value may be null.
         let code =
             unsafe { libc::timerfd_settime(timer, flags, &raw const once, std::ptr::null_mut()) };

@@ -70,10 +70,12 @@ fn ready_tasks_run_in_the_order_of_their_wakes() {
 fn no_wake_from_another_thread_is_lost() {
     // Proves the doorbell: each wake comes at another point of the executor's way to its sleep.
     const ROUNDS: u64 = 5_000;
-    let (asked, waker) = (AtomicU64::new(0), AtomicWaker::new());
+    let asked = AtomicU64::new(0);
+    let waker = AtomicWaker::new();
     let (answer, answers) = std::sync::mpsc::channel();
     thread::scope(|scope| {
-        let (asked, waker) = (&asked, &waker);
+        let asked = &asked;
+        let waker = &waker;
         scope.spawn(move || {
             for round in 1..=ROUNDS {
                 asked.store(round, Ordering::Relaxed);
@@ -108,7 +110,8 @@ fn a_core_sleeps_until_its_next_timer() {
     // after it has rung, and that the core does not spin meanwhile.
     without_heartbeat(async {
         let _far = spawn(sleep(PATIENCE));
-        let (began, before) = (now(), thread_cpu_time());
+        let began = now();
+        let before = thread_cpu_time();
         FileThreads::run(|| thread::sleep(Duration::from_millis(5))).await;
         for _ in 0..5 {
             sleep(Duration::from_millis(200)).await;

@@ -67,8 +67,10 @@ fn a_job_that_has_begun_ends_and_its_output_is_dropped_on_the_core() {
         }
     }
     on_epoll(async {
-        let (gate, dropped_on) = (Gate::new(), Arc::default());
-        let (pass, output) = (gate.passage(), Output(Arc::clone(&dropped_on)));
+        let gate = Gate::new();
+        let dropped_on = Arc::default();
+        let pass = gate.passage();
+        let output = Output(Arc::clone(&dropped_on));
         let task = spawn(FileThreads::run(move || (pass(), output)));
         yield_now().await;
         assert!(task.cancel().await.is_none());
@@ -83,7 +85,8 @@ fn a_job_that_has_begun_ends_and_its_output_is_dropped_on_the_core() {
 fn waiting_jobs_begin_in_order_and_a_dropped_one_never() {
     on_epoll(async {
         // One thread passes the second gate, and does the waiting jobs one after the other.
-        let (gate, second) = (Gate::new(), Gate::new());
+        let gate = Gate::new();
+        let second = Gate::new();
         let _one = spawn(FileThreads::run(second.passage()));
         let hold = |_| spawn(FileThreads::run(gate.passage()));
         let _held: Vec<_> = (1..RUNNING_MAX).map(hold).collect();
@@ -130,7 +133,8 @@ fn a_dropped_write_reaches_its_own_file_or_none() {
     };
     on_epoll(async {
         for round in 0..200 {
-            let (own, other) = (home.path().join("own"), home.path().join("other"));
+            let own = home.path().join("own");
+            let other = home.path().join("other");
             let file = File::open(&own, options).await.unwrap();
             let bytes = Buf::from(vec![round; 8]);
             let write = spawn(async move { file.write_at(0, &bytes).await });
@@ -147,9 +151,11 @@ fn a_dropped_write_reaches_its_own_file_or_none() {
 #[test]
 fn an_executor_ends_after_its_jobs() {
     // Proves that no job is left that could write to a file, and that a later one never begins.
-    let (ended, begun) = (Arc::new(AtomicBool::new(false)), Arc::default());
+    let ended = Arc::new(AtomicBool::new(false));
+    let begun = Arc::default();
     on_epoll(async {
-        let (ended, begun) = (Arc::clone(&ended), Arc::<AtomicBool>::clone(&begun));
+        let ended = Arc::clone(&ended);
+        let begun = Arc::<AtomicBool>::clone(&begun);
         let slow = move || {
             thread::sleep(Duration::from_millis(50));
             ended.store(true, Ordering::Relaxed);

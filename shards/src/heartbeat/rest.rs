@@ -94,7 +94,8 @@ mod tests {
             rest.step();
             assert_eq!(rest.has_begun(), rests);
         }
-        let (began, long) = (std::time::Instant::now(), Duration::from_secs(30));
+        let began = std::time::Instant::now();
+        let long = Duration::from_secs(30);
         rest.end();
         thread::park_timeout(long);
         assert!(began.elapsed() < long && !rest.has_begun());

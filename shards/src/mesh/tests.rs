@@ -44,7 +44,8 @@ fn on_two_cores<F: Future<Output = ()> + 'static>(body: fn(TestMesh, CoreId) -> 
             let host = world.add_host(IpAddr::from([10, 0, 0, 1]));
             let core = move |context: CoreContext<Question, usize>| async move {
                 let mesh = context.mesh;
-                let (server, waiting) = (mesh.clone(), Rc::new(Cell::new(0)));
+                let server = mesh.clone();
+                let waiting = Rc::new(Cell::new(0));
                 spawn(async move {
                     let answer = move |_, question| {
                         let waiting = Rc::clone(&waiting);

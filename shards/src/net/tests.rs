@@ -204,7 +204,8 @@ fn a_host_is_found_by_its_name() {
         let accepting = spawn(async move { listener.accept().await });
         let stream = Stream::connect_to(&format!("localhost:{port}"), within).await;
         let accepted = accepting.await.unwrap();
-        let (here, there) = (stream.unwrap().local_addr(), accepted.peer_addr());
+        let here = stream.unwrap().local_addr();
+        let there = accepted.peer_addr();
         assert_eq!(here.unwrap(), there.unwrap());
         let nobody = Stream::connect_to("no-such-host.invalid:1", within).await;
         assert!(nobody.is_err());

@@ -56,7 +56,8 @@ fn invalid(error: rustls::Error) -> io::Error {
 
 /// One step of a handshake. Returns what to send, which after an error is the alert.
 fn advance(connection: &mut Connection, input: &mut Vec<u8>) -> (Vec<u8>, io::Result<()>) {
-    let (mut rest, mut outcome) = (&input[..], Ok(()));
+    let mut rest = &input[..];
+    let mut outcome = Ok(());
     while outcome.is_ok() && !rest.is_empty() && connection.is_handshaking() {
         outcome = connection.read_tls(&mut rest).and_then(|count| {
             connection.process_new_packets().map_err(invalid)?;
@@ -135,9 +136,11 @@ impl TlsStream {
 
     /// Fills `buf` from the records that have arrived. `None` if they have no text.
     fn decrypt(&self, buf: &mut BufMut) -> io::Result<Option<usize>> {
-        let (mut connection, before) = (self.connection.borrow_mut(), buf.len());
+        let mut connection = self.connection.borrow_mut();
+        let before = buf.len();
         let records = self.arrived.take();
-        let (mut rest, mut has_ended) = (records.as_deref().unwrap_or_default(), false);
+        let mut rest = records.as_deref().unwrap_or_default();
+        let mut has_ended = false;
         while buf.remaining() > 0 && !has_ended {
             match connection.reader().read(buf.spare_mut()) {
                 Ok(0) => has_ended = true,
@@ -198,7 +201,8 @@ impl TlsStream {
 
     /// Leaves records for the first bytes in the connection. Returns the number of those bytes.
     fn encrypt(&self, slices: &[Buf], mut skip: usize) -> io::Result<usize> {
-        let (mut parts, mut room) = (Vec::new(), WRITE_BYTES_MAX);
+        let mut parts = Vec::new();
+        let mut room = WRITE_BYTES_MAX;
         for slice in slices {
             let part = &slice[std::mem::take(&mut skip)..];
             let part = &part[..part.len().min(room)];

@@ -66,7 +66,8 @@ fn probe(slot: usize, dump: &Rc<TaskDump>) {
             && let Some(task) = scheduled.task.take()
         {
             dump.unpolled.update(|count| count + 1);
-            let (serial, dump) = (scheduled.serial, Rc::clone(dump));
+            let serial = scheduled.serial;
+            let dump = Rc::clone(dump);
             let key = TaskKey { slot, serial };
             scheduled.task = Some(Rc::new(ProbedTask { key, task, dump }));
             tasks.make_ready(key);

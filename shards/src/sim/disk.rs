@@ -382,7 +382,8 @@ pub(crate) async fn remove_file(world: Rc<WorldState>, path: &Path) -> io::Resul
 }
 
 pub(crate) async fn rename(world: Rc<WorldState>, from: &Path, to: &Path) -> io::Result<()> {
-    let (from, to) = (from.to_path_buf(), to.to_path_buf());
+    let from = from.to_path_buf();
+    let to = to.to_path_buf();
     run(world, Operation::Rename { from, to }).await.map(drop)
 }
 

@@ -19,10 +19,8 @@ const EDGES: &str = r#"0 -1 -0 0.5 1e400 1e-400 1e2147483648 255 2147483647 2147
 /// If `check` panics. The message says how to repeat it.
 pub fn explored(samples: &[impl AsRef<[u8]>], mut check: impl FnMut(&[u8]) -> String) {
     let mut kept: Vec<Vec<u8>> = samples.iter().map(|one| one.as_ref().to_vec()).collect();
-    let (edges, mut outcomes) = (
-        EDGES.split_whitespace().collect::<Vec<_>>(),
-        BTreeSet::new(),
-    );
+    let edges = EDGES.split_whitespace().collect::<Vec<_>>();
+    let mut outcomes = BTreeSet::new();
     rounds(|round, chance, bytes| {
         // Most kept inputs are refused, so the samples get half of the rounds.
         let parents = &kept[..[samples.len(), kept.len()][chance.below(2)]];
@@ -50,12 +48,11 @@ fn words(text: &[u8]) -> Vec<&[u8]> {
 fn reworded(chance: &mut Chance, parents: &[Vec<u8>], edges: &[&str]) -> Vec<u8> {
     let [mut own, other] = [(); 2].map(|()| words(&parents[chance.below(parents.len())]));
     for _ in 0..=chance.below(2) {
-        let (at, from) = (chance.below(own.len()), chance.below(other.len()));
+        let at = chance.below(own.len());
+        let from = chance.below(other.len());
         let count = [1, 1 + chance.below(24)][chance.below(2)];
-        let (end, piece) = (
-            (at + count).min(own.len()),
-            &other[from..(from + count).min(other.len())],
-        );
+        let end = (at + count).min(own.len());
+        let piece = &other[from..(from + count).min(other.len())];
         let new = match chance.below(16) {
             0 => own[at..end].repeat(1 << chance.below(12)),
             1 | 2 => Vec::new(),

@@ -144,7 +144,8 @@ where
     ));
     for (core, seed) in mesh_seeds::<Q, R>(cores).into_iter().enumerate() {
         let core_number = u16::try_from(core).expect("fewer than 65,536 cores");
-        let (body, results) = (body.clone(), Rc::clone(&results));
+        let body = body.clone();
+        let results = Rc::clone(&results);
         let run = async move {
             let mesh = seed.grow();
             let end = mesh.clone();

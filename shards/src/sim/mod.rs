@@ -99,7 +99,9 @@ where
     };
     let driven = inner.drive(budget, || result.borrow().is_some());
     root.detach();
-    let (trace_hash, polls, now_ns) = (inner.trace_hash(), inner.polls(), inner.now_ns());
+    let trace_hash = inner.trace_hash();
+    let polls = inner.polls();
+    let now_ns = inner.now_ns();
     let notes = inner.notes();
     inner.tear_down();
     drop(entered);

@@ -77,7 +77,8 @@ mod tests {
     #[test]
     fn a_draw_of_one_stream_does_not_shift_another() {
         // Proves that streams are apart, and that the seed decides them.
-        let (one, other) = (Streams::new(7), Streams::new(7));
+        let one = Streams::new(7);
+        let other = Streams::new(7);
         for _ in 0..5 {
             one.next(RandomStream::Network);
         }

@@ -30,7 +30,8 @@ async fn flood(context: CoreContext<u64, u64>) -> u64 {
     let sum = Rc::new(Cell::new(0));
     let tasks: Vec<_> = (0..700_u64)
         .map(|request| {
-            let (mesh, sum) = (mesh.clone(), Rc::clone(&sum));
+            let mesh = mesh.clone();
+            let sum = Rc::clone(&sum);
             spawn(async move {
                 let reply = mesh
                     .call(CoreId(1 - core.0), Traffic::Work, request)
@@ -61,7 +62,8 @@ fn the_mesh_runs_in_the_world_and_a_seed_repeats() {
     // seeds differ.
     let mut traces = BTreeSet::new();
     for seed in 0..20 {
-        let (first, second) = (flooded(seed), flooded(seed));
+        let first = flooded(seed);
+        let second = flooded(seed);
         let sum = (1..=700).sum::<u64>();
         assert_eq!(first.result, Ok(Some(vec![sum, sum])), "seed {seed}");
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
@@ -76,7 +78,8 @@ fn the_mesh_runs_in_the_world_and_a_seed_repeats() {
 fn time_is_virtual_and_timers_keep_their_order() {
     // Proves that an hour passes at once, that a timeout ends waiting, and that both clocks move.
     let report = run(Simulation::new(3), |_| async {
-        let (start, wall) = (now(), wall_ms());
+        let start = now();
+        let wall = wall_ms();
         let order = Rc::new(RefCell::new(Vec::new()));
         let late = Rc::clone(&order);
         let task = spawn(async move {
@@ -249,7 +252,8 @@ fn a_stalled_core_goes_on_when_stalls_end() {
         let host = world.add_host(address(1));
         world.boot(host);
         world.stall(host, 0, Duration::from_secs(2));
-        let (stalled, clock) = (world.elapsed(), world.clone());
+        let stalled = world.elapsed();
+        let clock = world.clone();
         let ran_at = world.spawn_on(host, async move { clock.elapsed() });
         sleep(Duration::from_millis(500)).await;
         world.end_stalls(host);
@@ -269,9 +273,11 @@ fn a_stalled_core_waits_and_a_skewed_clock_jumps() {
         let host = world.add_host(address(1));
         let done = Rc::new(RefCell::new(Vec::new()));
         let bell = Rc::new(Notify::new());
-        let (shared, rung) = (Rc::clone(&done), Rc::clone(&bell));
+        let shared = Rc::clone(&done);
+        let rung = Rc::clone(&bell);
         let running = world.start(host, 2, move |context: CoreContext<u64, u64>| {
-            let (shared, rung) = (Rc::clone(&shared), Rc::clone(&rung));
+            let shared = Rc::clone(&shared);
+            let rung = Rc::clone(&rung);
             async move {
                 rung.notified().await;
                 shared.borrow_mut().push((context.core, now(), wall_ms()));

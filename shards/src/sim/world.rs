@@ -382,7 +382,8 @@ impl WorldState {
     }
 
     fn step(&self, taken: super::executor::TakenTask) {
-        let (id, place) = (taken.id, taken.place);
+        let id = taken.id;
+        let place = taken.place;
         self.trace(id);
         self.trace(self.clock.get());
         self.polls.set(self.polls.get() + 1);

@@ -177,7 +177,8 @@ async fn write_log(folder: &Path) -> Result<Vec<u64>, FailedStep> {
     );
     disk::create_dir_all(folder).map_err(unsupported)?;
     let _lock = lock(folder).map_err(unsupported)?;
-    let (unfinished, path) = (folder.join("new"), folder.join("log"));
+    let unfinished = folder.join("new");
+    let path = folder.join("log");
     let options = OpenOptions {
         write: true,
         create: true,
@@ -223,7 +224,8 @@ fn sync_latency(mut latencies: Vec<u64>) -> Finding {
             .copied()
             .unwrap_or(0)
     };
-    let (median, tail) = (at(50), at(99));
+    let median = at(50);
+    let tail = at(99);
     let slow = (
         Verdict::Warn,
         "acknowledgements wait for this: use a faster disk, or one with power-loss protection",
@@ -253,7 +255,8 @@ mod tests {
 
     #[test]
     fn the_remedy_of_a_step_is_given_only_if_the_step_is_not_supported() {
-        let (own, fail) = ("the remedy of the step", Verdict::Fail);
+        let own = "the remedy of the step";
+        let fail = Verdict::Fail;
         // The first column is an `errno`: EINVAL, EOPNOTSUPP, EACCES, EIO and ENOSPC.
         for (code, is_new_node, verdict, remedy) in [
             (22, true, fail, own),

@@ -85,10 +85,8 @@ impl LoadedConfig {
             }
         }
         // A batch is never split over two log files.
-        let (batch, most) = (
-            wide(message_max_bytes),
-            lane_config(storage).batch_bytes_max(),
-        );
+        let batch = wide(message_max_bytes);
+        let most = lane_config(storage).batch_bytes_max();
         if batch > wide(most) {
             return Err(conflict(format!(
                 "topics.message_max_bytes = {batch} ({}) is more than the {most} bytes that a log file \
@@ -305,7 +303,8 @@ fn may_overlap(one: &str, other: &str) -> bool {
     let (Ok(one), Ok(other)) = (one.parse::<IpAddr>(), other.parse::<IpAddr>()) else {
         return true;
     };
-    let (one, other) = (one.to_canonical(), other.to_canonical());
+    let one = one.to_canonical();
+    let other = other.to_canonical();
     let covers = |wide: IpAddr, narrow: IpAddr| {
         wide.is_unspecified() && (wide.is_ipv6() || narrow.is_ipv4())
     };

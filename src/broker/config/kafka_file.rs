@@ -109,7 +109,8 @@ pub fn import_kafka_file(
     if !refusals.is_empty() {
         return Err(refused(format!("these lines need a change:\n  {refusals}")));
     }
-    let (path, text) = ("the result".to_owned(), as_file(&imported));
+    let path = "the result".to_owned();
+    let text = as_file(&imported);
     let sources = Sources {
         file: Some(SettingsFile {
             path,

@@ -254,7 +254,8 @@ impl SettingsFile {
             .map_or(0, |at| at + 1);
         let line = self.text[start..].split(['\n', '#']).next()?;
         let (key, value) = line.split_once('=')?;
-        let (key, value) = (key.trim(), value.trim());
+        let key = key.trim();
+        let value = value.trim();
         let has_unit = units::plain(key, Kind::Long, value) != value;
         has_unit.then(|| format!("{} = {value:?}", key.escape_default()))
     }

@@ -51,7 +51,8 @@ impl Topology {
 
     /// The CPUs without `taken`: first one of each free physical core, then their siblings.
     pub(super) fn best_first(&self, taken: Option<usize>) -> Vec<usize> {
-        let (mut firsts, mut siblings) = (Vec::new(), Vec::new());
+        let mut firsts = Vec::new();
+        let mut siblings = Vec::new();
         for cpu in self.cpus.iter().copied().filter(|cpu| Some(*cpu) != taken) {
             if self.shares_core(cpu, &firsts) || self.shares_core(cpu, taken.as_slice()) {
                 siblings.push(cpu);

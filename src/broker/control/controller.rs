@@ -71,7 +71,8 @@ impl Controller {
     /// # Errors
     /// The refusal to send to the client.
     pub async fn submit(&self, command: Command, file: NodeFile) -> Decision {
-        let (answer, began) = (self.enqueue(command, file)?, now());
+        let answer = self.enqueue(command, file)?;
+        let began = now();
         let decision = answer.take().await;
         streambus_telemetry::traces::work("metadata.command", began.elapsed(), |span| {
             let refusal = decision.as_ref().err();

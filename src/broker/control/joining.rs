@@ -212,7 +212,8 @@ mod tests {
                 advertised: Vec::new(),
             };
             let joining = Candidate::new(request, Protection::default());
-            let (network, config) = (network(), ClusterConfig::default());
+            let network = network();
+            let config = ClusterConfig::default();
             let joined = timeout(
                 Duration::from_hours(1),
                 join(&network, &known, &joining, &config),

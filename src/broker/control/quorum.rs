@@ -376,7 +376,8 @@ impl Quorum {
             self.install(ready.snapshot()).await?;
         }
         let committed = ready.take_committed_entries();
-        let (entries, began) = (ready.take_entries(), now());
+        let entries = ready.take_entries();
+        let began = now();
         let store = self.raft.mut_store();
         store.append(&entries).await.map_err(failed)?;
         if let Some(state) = ready.hs() {
@@ -526,7 +527,8 @@ impl Quorum {
             "this node missed many changes and got a snapshot"
         );
         *self.image.borrow_mut() = newer;
-        let (term, index) = (at.term, at.index);
+        let term = at.term;
+        let index = at.index;
         self.handle.applied(term);
         let store = self.raft.mut_store();
         store

@@ -71,7 +71,8 @@ pub async fn survey(
     let network = Network::new(Versions::OWN, &config.cluster, tls, metrics);
     let others = image.members().filter(|member| member.node != own.node);
     let asking = others.map(|member| {
-        let (network, address) = (Rc::clone(&network), member.address.clone());
+        let network = Rc::clone(&network);
+        let address = member.address.clone();
         (
             member,
             spawn(async move { ask_member(&network, &address).await }),
@@ -122,7 +123,8 @@ fn judge(
 /// If the metadata can't be read or written.
 pub async fn recover(directory: &Path, own: &Identity, config: &Config) -> Result<(), LogError> {
     let opened = MetadataLog::open(directory, own, config.data.metadata_log_bytes).await?;
-    let (mut image, mut journal) = (opened.image, opened.log.into_journal());
+    let mut image = opened.image;
+    let mut journal = opened.log.into_journal();
     // A new file has room for the hard state.
     let index = image.index().0;
     let term = journal

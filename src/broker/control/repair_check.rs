@@ -53,8 +53,10 @@ async fn ask(network: &Rc<Network>, address: &str, question: &[Buf]) -> io::Resu
 /// The answer to a question. `None` if it is malformed.
 pub(super) fn judge(question: &[u8], cluster_id: &str, image: &Image) -> Option<bool> {
     let mut bytes = Bytes(question);
-    let (cluster, index) = (bytes.text()?, MetadataIndex(bytes.u64()?));
-    let (node, lane) = (bytes.node()?, bytes.u16()?);
+    let cluster = bytes.text()?;
+    let index = MetadataIndex(bytes.u64()?);
+    let node = bytes.node()?;
+    let lane = bytes.u16()?;
     Some(cluster == cluster_id && image.index() >= index && others_lead(image, node, lane))
 }
 

@@ -27,11 +27,9 @@ pub(super) fn is_listed(own: &OwnNode, other: &KnownCluster) -> bool {
 
 fn refusal(mark: &Path, cluster_id: &str, member: &str) -> String {
     // Both come from the network.
-    let (id, member, mark) = (
-        cluster_id.escape_debug(),
-        member.escape_debug(),
-        mark.display(),
-    );
+    let id = cluster_id.escape_debug();
+    let member = member.escape_debug();
+    let mark = mark.display();
     format!(
         "this node is a cluster of its own, but another cluster ({id}, at {member}) lists its address and node.id, so it does not serve; its records are kept, and a start with another cluster.address shows them; to join that cluster, start with an empty directory and cluster.seeds={member}; to stay apart, remove the node from that cluster, and delete {mark}"
     )

@@ -36,7 +36,8 @@ impl streambus_metadata::derived::Golden for NodeUsage {
     const BYTES: &'static [u8] = b"\x05\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00\x00\x00\x03\x00\x00\x00\x00\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\xd4\xff\xff\xff\x01\x00\x00\x00\xd4\xff\xff\xff\x01\x00\x00\x00";
 
     fn sample() -> NodeUsage {
-        let (topic, index) = (streambus_proto::ids::TopicId([1; 16]), 2);
+        let topic = streambus_proto::ids::TopicId([1; 16]);
+        let index = 2;
         let replica = ReplicaUsage {
             key: PartitionKey { topic, index },
             bytes: 3,

@@ -30,7 +30,8 @@ impl GroupCensus {
         runtimes: &[Rc<CoordinatorRuntime<GroupRules>>],
         metrics: &CoordinatorMetrics,
     ) {
-        let (last, mut cost) = (self.last.take(), 0);
+        let last = self.last.take();
+        let mut cost = 0;
         for runtime in runtimes {
             let key = runtime.log().key();
             let after = match &last {

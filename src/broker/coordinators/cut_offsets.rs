@@ -17,7 +17,8 @@ const STEP_ENTRIES: usize = 1_000;
 
 /// The offsets that the transactional groups of a core have in these topics.
 pub(super) async fn read(coordinator: &GroupCoordinator, topics: &CutTopics) -> CutFindings {
-    let (mut findings, mut bytes) = (CutFindings::default(), 0);
+    let mut findings = CutFindings::default();
+    let mut bytes = 0;
     for runtime in coordinator.runtimes_in_order() {
         let mut after = None;
         while let Ok((offsets, last)) =
@@ -52,7 +53,8 @@ fn step(
     after: Option<&str>,
     topics: &CutTopics,
 ) -> (Vec<CutOffset>, Option<Rc<str>>) {
-    let (mut found, mut entries) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut entries = 0;
     for (group, offsets) in groups.transactional_offsets(after) {
         let tenant = split_marked(group).map(|(tenant, _)| tenant);
         for one in offsets {

@@ -39,7 +39,8 @@ impl LetterReminder {
         if due.is_empty() {
             return;
         }
-        let (shard, next) = (Rc::clone(&coordinator.shard), Rc::clone(&self.0));
+        let shard = Rc::clone(&coordinator.shard);
+        let next = Rc::clone(&self.0);
         let later = next.replace(Duration::MAX);
         spawn(async move {
             for (group, mut keys) in due {

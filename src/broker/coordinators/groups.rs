@@ -153,7 +153,8 @@ impl GroupCoordinator {
         }
         let written = match request {
             GroupRequest::ConsumerGroupHeartbeat(beat) if long_heartbeats::is_long(beat) => {
-                let (api, version) = (ApiKey::ConsumerGroupHeartbeat, client.version);
+                let api = ApiKey::ConsumerGroupHeartbeat;
+                let version = client.version;
                 let bytes = Box::pin(long_heartbeats::encode(beat, version)).await;
                 bytes.map(|bytes| client.sends(group, api, version, &bytes))
             }
@@ -242,7 +243,8 @@ impl GroupCoordinator {
         client: &Client<'_>,
         request: &ListGroupsRequest<'_>,
     ) -> Result<Vec<ListedGroup<'static>>, ErrorCode> {
-        let (mut groups, mut bytes) = (Vec::new(), 0);
+        let mut groups = Vec::new();
+        let mut bytes = 0;
         for runtime in self.runtimes_in_order() {
             let mut after = None;
             loop {
@@ -381,7 +383,8 @@ impl LeadershipObserver for GroupCoordinator {
     fn became_leader(&self, log: LeaderLog) {
         let key = log.key();
         let runtime = CoordinatorRuntime::new(log);
-        let (shard, members) = (Rc::clone(&self.shard), Rc::clone(&self.members));
+        let shard = Rc::clone(&self.shard);
+        let members = Rc::clone(&self.members);
         let memory = self.memory.clone();
         let begin = move || GroupRules {
             groups: Groups::default().sharing(&memory),

@@ -26,7 +26,8 @@ pub(super) async fn encode(
     request: &ConsumerGroupHeartbeatRequest<'_>,
     version: i16,
 ) -> Result<Vec<u8>, EncodeError> {
-    let (mut request, mut writer) = (request.clone(), Writer::new());
+    let mut request = request.clone();
+    let mut writer = Writer::new();
     if let Some(names) = &mut request.subscribed_topic_names {
         *names = encode_topics(names, version).await?;
     }
@@ -34,7 +35,8 @@ pub(super) async fn encode(
         *owned = encode_topics(owned, version).await?;
     }
     request.write(&mut writer, version)?;
-    let (mut whole, mut taken) = (Vec::with_capacity(writer.total_len()), 0);
+    let mut whole = Vec::with_capacity(writer.total_len());
+    let mut taken = 0;
     let (bytes, splices) = writer.into_parts();
     let mut work = LongWork::default();
     for splice in splices {

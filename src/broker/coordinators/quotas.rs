@@ -195,7 +195,8 @@ impl GroupCoordinator {
 
     /// Counts a tenant's groups and members on this core now. The census may be a second old.
     fn recount(&self, account: &Account, prefix: &str) {
-        let (mut groups, mut members) = (0, 0);
+        let mut groups = 0;
+        let mut members = 0;
         for runtime in self.runtimes_in_order() {
             let _ = runtime.look(|rules| {
                 let own = rules.groups.sizes_from(prefix);

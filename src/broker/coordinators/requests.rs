@@ -42,7 +42,8 @@ macro_rules! requests {
             pub(super) fn handle(&self, event: Event<'_>) -> Outcome {
                 match self {
                     $(GroupRequest::$api(request) => {
-                        let ($event, $asked) = (event, *request);
+                        let $event = event;
+                        let $asked = *request;
                         $rule
                     })*
                 }
@@ -72,7 +73,8 @@ macro_rules! requests {
             groups: &GroupCoordinator,
             request: &CoordinatorRequest,
         ) -> Result<Answer, ErrorCode> {
-            let (client, subject) = (Client::who_sent(request), &request.subject);
+            let client = Client::who_sent(request);
+            let subject = &request.subject;
             let mut reader = Reader::new(&request.message);
             match request.api {
                 $(ApiKey::$api => {

@@ -72,7 +72,8 @@ struct MemberBacklogs {
 impl GroupCoordinator {
     /// Answers a session of a member.
     pub(super) async fn advise_session(&self, about: AboutMember) -> SessionAdvice {
-        let (deadline, event) = (now() + about.wait(), about.event);
+        let deadline = now() + about.wait();
+        let event = about.event;
         let Some((claims, backlogs)) = self.advised(about) else {
             return SessionAdvice::None;
         };
@@ -174,7 +175,8 @@ impl AdvisedMember {
 impl MemberClaims {
     async fn claim(&self, id: LoanId, records: (i64, i64), deadline: Instant) -> SessionAdvice {
         loop {
-            let (changed, now) = (self.changed.notified(), now());
+            let changed = self.changed.notified();
+            let now = now();
             let claimed = self
                 .loans
                 .borrow_mut()

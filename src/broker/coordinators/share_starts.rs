@@ -38,7 +38,8 @@ impl GroupCoordinator {
         if reset == OffsetReset::Earliest {
             return Ok(());
         }
-        let (mut deadline, mut before) = (now(), usize::MAX);
+        let mut deadline = now();
+        let mut before = usize::MAX;
         loop {
             let keys = self.runtime_of(group)?.look(|rules| {
                 self.shard.image(|image| {

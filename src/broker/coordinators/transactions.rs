@@ -137,7 +137,8 @@ async fn deliver(
         if_unknown = MarkerResult::Failed;
     }
     let mut results = Vec::with_capacity(task.partitions.len());
-    let (mut waiting, mut places) = (Vec::new(), Vec::new());
+    let mut waiting = Vec::new();
+    let mut places = Vec::new();
     shard.image(|image| {
         for partition in task.partitions {
             let Some(place) = marker_place(image, &partition) else {
@@ -162,7 +163,8 @@ async fn deliver(
     };
     if planted::on("marker-ends-the-next") {
         // A second copy arrives when the producer's next transaction may be open.
-        let (shard, markers) = (Rc::clone(&shard), markers.clone());
+        let shard = Rc::clone(&shard);
+        let markers = markers.clone();
         let copy = async move {
             sleep(Duration::from_millis(50)).await;
             remote::write_markers(&shard.messenger, markers).await
@@ -179,7 +181,8 @@ async fn deliver(
 }
 
 fn marker_place(image: &Image, partition: &TopicPartition) -> Option<MarkerPlace> {
-    let (topic, index) = (image.topic(&partition.topic)?, partition.index);
+    let topic = image.topic(&partition.topic)?;
+    let index = partition.index;
     Some(MarkerPlace {
         key: PartitionKey {
             topic: topic.id,
@@ -298,9 +301,11 @@ impl LeadershipObserver for TransactionCoordinator {
     }
 
     fn became_leader(&self, log: LeaderLog) {
-        let (key, epoch) = (log.key(), log.epoch());
+        let key = log.key();
+        let epoch = log.epoch();
         let runtime = CoordinatorRuntime::new(log);
-        let (shard, producer_ids) = (Rc::clone(&self.shard), Rc::clone(&self.producer_ids));
+        let shard = Rc::clone(&self.shard);
+        let producer_ids = Rc::clone(&self.producer_ids);
         let coordinator = Weak::clone(&self.own);
         let memory = self.memory.clone();
         let begin = move || {
@@ -395,7 +400,8 @@ impl TransactionRules {
             producer_ids: &*self.producer_ids,
         };
         let outcome = event(&mut self.transactions, &moment);
-        let (metrics, decided) = (&self.metrics.coordinators, outcome.decided);
+        let metrics = &self.metrics.coordinators;
+        let decided = outcome.decided;
         metrics.committed.increment(decided.committed.into());
         metrics.aborted.increment(decided.aborted.into());
         metrics.timed_out.increment(decided.timed_out.into());
@@ -411,7 +417,8 @@ impl TransactionRules {
 
     /// Returns a function that writes the markers. It is called after the decision is committed.
     fn delivery(&self, task: MarkerTask) -> Box<dyn FnOnce()> {
-        let (coordinator, key) = (Weak::clone(&self.coordinator), self.key);
+        let coordinator = Weak::clone(&self.coordinator);
+        let key = self.key;
         Box::new(move || spawn(deliver(coordinator, key, task)).detach())
     }
 }
@@ -459,7 +466,8 @@ impl Rules for TransactionRules {
         if self.producer_ids.take_miss()
             && let Some(coordinator) = self.coordinator.upgrade()
         {
-            let (ids, shard) = (Rc::clone(&self.producer_ids), Rc::clone(&coordinator.shard));
+            let ids = Rc::clone(&self.producer_ids);
+            let shard = Rc::clone(&coordinator.shard);
             // After a refusal, the next miss asks again.
             spawn(async move { ids.fill(&shard.messenger).await }).detach();
         }

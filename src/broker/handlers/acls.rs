@@ -66,7 +66,8 @@ pub(crate) async fn describe_acls<'a>(
             .await;
     }
     let encoding = (call.version, DescribeAclsResponse::FLEXIBLE_FROM);
-    let (mut resources, mut steps) = (ArrayBuilder::new(encoding.0, encoding.1), Steps::default());
+    let mut resources = ArrayBuilder::new(encoding.0, encoding.1);
+    let mut steps = Steps::default();
     let mut found = call.acls(&[filter]).await.into_iter().peekable();
     while let Some(first) = found.peek().cloned() {
         let is_same = |acl: &Acl| {
@@ -118,7 +119,9 @@ pub(crate) async fn create_acls<'a>(
             .refuse(request, ErrorCode::SecurityDisabled, NO_AUTHORIZER)
             .await;
     }
-    let (mut valid, mut places, mut steps) = (Vec::new(), Vec::new(), Steps::default());
+    let mut valid = Vec::new();
+    let mut places = Vec::new();
+    let mut steps = Steps::default();
     for creation in &request.creations {
         steps.next().await;
         let acl = Acl {
@@ -175,8 +178,10 @@ pub(crate) async fn delete_acls<'a>(
     let found = call.acls(&filters).await;
     let outcomes = change(call, &found, |acls| DeleteAcls { acls }.into()).await;
     let encoding = (call.version, DeleteAclsResponse::FLEXIBLE_FROM);
-    let (mut results, mut steps) = (ArrayBuilder::new(encoding.0, encoding.1), Steps::default());
-    let (mut is_listed, mut repeats) = (vec![false; found.len()], 0);
+    let mut results = ArrayBuilder::new(encoding.0, encoding.1);
+    let mut steps = Steps::default();
+    let mut is_listed = vec![false; found.len()];
+    let mut repeats = 0;
     for filter in &filters {
         let mut matching = ArrayBuilder::new(encoding.0, encoding.1);
         steps.next().await;
@@ -196,7 +201,8 @@ pub(crate) async fn delete_acls<'a>(
         }
         let matching_acls = matching.finish();
         let count = matching_acls.len();
-        let (error_code, error_message) = (0, None);
+        let error_code = 0;
+        let error_message = None;
         results.push_with(
             count,
             DeleteAclsFilterResult {

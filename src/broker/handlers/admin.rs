@@ -36,7 +36,8 @@ pub(super) async fn carry_out<T>(
     call: &Call<impl Host>,
     entries: impl IntoIterator<Item = (T, Result<Option<Command>, Refusal>)>,
 ) -> Vec<(T, Result<(), Refusal>)> {
-    let (entries, mut steps) = (entries.into_iter(), Steps::default());
+    let entries = entries.into_iter();
+    let mut steps = Steps::default();
     let mut commands = Vec::new();
     let mut judged = Vec::with_capacity(entries.size_hint().0);
     for (entry, command) in entries {
@@ -66,7 +67,8 @@ pub(super) async fn repeats<T: Ord + Clone>(
     items: impl Iterator<Item = T>,
 ) -> (BTreeSet<T>, BTreeSet<T>) {
     let mut steps = Steps::default();
-    let (mut seen, mut twice) = (BTreeSet::new(), BTreeSet::new());
+    let mut seen = BTreeSet::new();
+    let mut twice = BTreeSet::new();
     for item in items {
         steps.next().await;
         if !seen.insert(item.clone()) {

@@ -96,7 +96,8 @@ pub(crate) async fn describe_clients(
         _ => Err(ErrorCode::InvalidRequest),
     };
     let brokers = call.routing(|routing| {
-        let (mut nodes, brokers) = (BTreeSet::new(), routing.brokers());
+        let mut nodes = BTreeSet::new();
+        let brokers = routing.brokers();
         let ids = brokers.iter().map(|it| it.id);
         let firsts = ids.filter(|id| {
             routing

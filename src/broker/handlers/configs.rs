@@ -73,7 +73,8 @@ pub(crate) async fn describe_configs(
     let mut results = ArrayBuilder::new(call.version, DescribeConfigsResponse::FLEXIBLE_FROM);
     for resource in &request.resources {
         steps.next().await;
-        let (resource_type, name) = (resource.resource_type, resource.resource_name.clone());
+        let resource_type = resource.resource_type;
+        let name = resource.resource_name.clone();
         if !seen.insert((resource_type, name.clone())) {
             continue;
         }

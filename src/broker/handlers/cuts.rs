@@ -39,7 +39,8 @@ pub(crate) async fn take_cut(
 }
 
 async fn resolve(call: &Call, request: &TakeCutRequest<'_>) -> Result<ResolvedTopics, Refusal> {
-    let (mut topics, mut steps) = (ResolvedTopics::new(), Steps::default());
+    let mut topics = ResolvedTopics::new();
+    let mut steps = Steps::default();
     for name in &request.topics {
         steps.next().await;
         let topic = call
@@ -56,7 +57,9 @@ async fn resolve(call: &Call, request: &TakeCutRequest<'_>) -> Result<ResolvedTo
 }
 
 async fn described(call: &Call, topics: &ResolvedTopics, cut: Cut) -> TakeCutResponse<'static> {
-    let (mut steps, mut described, mut offsets) = (Steps::default(), Vec::new(), Vec::new());
+    let mut steps = Steps::default();
+    let mut described = Vec::new();
+    let mut offsets = Vec::new();
     for topic in topics.values() {
         let partitions = cut.ends_of(topic).map(|end| CutPartition {
             high_watermark: end.high_watermark,

@@ -62,7 +62,8 @@ pub(crate) async fn create(
         ),
     };
     let created = async {
-        let (key, owner) = (call.token_key()?, user_of(kind, owner)?);
+        let key = call.token_key()?;
+        let owner = user_of(kind, owner)?;
         // The controller refuses one too many.
         let renewers = request.renewers.iter().take(RENEWERS_MAX + 1);
         let renewers =
@@ -164,7 +165,8 @@ pub(crate) async fn describe(
             return Ok(response);
         }
     };
-    let (mut owners, mut steps) = (BTreeSet::new(), Steps::default());
+    let mut owners = BTreeSet::new();
+    let mut steps = Steps::default();
     for owner in request.owners.iter().flatten() {
         steps.next().await;
         owners.extend((owner.principal_type == USER).then_some(owner.principal_name));
@@ -174,7 +176,8 @@ pub(crate) async fn describe(
     };
     let mut tokens =
         ArrayBuilder::new(call.version, DescribeDelegationTokenResponse::FLEXIBLE_FROM);
-    let (room, mut last) = (ResponseRoom::new(call), String::new());
+    let room = ResponseRoom::new(call);
+    let mut last = String::new();
     while let Some((id, token)) = call.token_after(&last) {
         steps.take(STEPS_OF_A_TOKEN).await;
         last.clone_from(&id);

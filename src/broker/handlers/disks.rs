@@ -24,7 +24,8 @@ pub(crate) async fn describe_disks(
     call: &Call,
     request: &DescribeDisksRequest,
 ) -> Result<DescribeDisksResponse<'static>, CloseReason> {
-    let (room, mut steps) = (ResponseRoom::new(call), Steps::default());
+    let room = ResponseRoom::new(call);
+    let mut steps = Steps::default();
     let mut topics: BTreeMap<TopicId, BTreeMap<i32, WeighedReplica>> = BTreeMap::new();
     let directories = call.config().data.directories().len();
     // Before cluster version 4, the metadata do not say which disk has a lane.
@@ -69,10 +70,8 @@ pub(crate) async fn describe_disks(
         });
         let own: Vec<WeighedReplica> = own.collect();
         if !own.is_empty() {
-            let (name, partitions) = (
-                topic.name.to_string().into(),
-                steps.array(encoding, own).await?,
-            );
+            let name = topic.name.to_string().into();
+            let partitions = steps.array(encoding, own).await?;
             listed.push_with(partitions.len(), ReplicasOfTopic { name, partitions })?;
         }
     }

@@ -44,10 +44,8 @@ pub(crate) async fn api_versions(
     served: Array<'static, ApiVersion>,
 ) -> Result<ApiVersionsResponse<'static>, CloseReason> {
     if call.version >= NAMED_FROM {
-        let (name, version) = (
-            &request.client_software_name,
-            &request.client_software_version,
-        );
+        let name = &request.client_software_name;
+        let version = &request.client_software_version;
         let code = if is_software_name(name) && is_software_name(version) {
             call.cluster(|cluster| check_destination(request, cluster))
         } else {
@@ -223,7 +221,8 @@ mod tests {
         // Proves that each supported feature is finalized, and that a request of an unsupported
         // version still gets the list of supported versions.
         for code in [ErrorCode::None, ErrorCode::UnsupportedVersion] {
-            let (image, conn) = (streambus_broker_shard::testing::view(), conn());
+            let image = streambus_broker_shard::testing::view();
+            let conn = conn();
             let answer = versions(
                 code,
                 served("", true),

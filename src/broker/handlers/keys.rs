@@ -75,11 +75,14 @@ async fn newest(
         return Err(ErrorCode::InvalidRequest);
     }
     let key: Arc<[u8]> = Arc::from(&*request.key);
-    let (mut seen, mut questions, mut steps) = (BTreeSet::new(), Vec::new(), Steps::default());
+    let mut seen = BTreeSet::new();
+    let mut questions = Vec::new();
+    let mut steps = Steps::default();
     for index in &request.partitions {
         steps.next().await;
         if seen.insert(index) {
-            let (partition, key) = (topics::partition(&topic, index)?, Arc::clone(&key));
+            let partition = topics::partition(&topic, index)?;
+            let key = Arc::clone(&key);
             questions.push(FindKey { partition, key });
         }
     }

@@ -135,7 +135,8 @@ async fn data_dirs(call: &Call, room: &ResponseRoom<'_>) -> Result<Vec<LogDir>, 
         }
     }
     for copy in copies {
-        let (key, lag) = (copy.key, ends[&copy.key].0 - copy.end.0);
+        let key = copy.key;
+        let lag = ends[&copy.key].0 - copy.end.0;
         dirs[copy.directory]
             .copies
             .push(((key.topic, key.index, copy.size_bytes), lag));

@@ -278,8 +278,10 @@ pub(crate) async fn mirror_append(
     call: &Call,
     request: &MirrorAppendRequest<'_>,
 ) -> Result<MirrorAppendResponse<'static>, CloseReason> {
-    let (mut steps, mut has_caught_up) = (Steps::default(), false);
-    let (mut items, mut results) = (Vec::new(), Vec::new());
+    let mut steps = Steps::default();
+    let mut has_caught_up = false;
+    let mut items = Vec::new();
+    let mut results = Vec::new();
     let mut places = Vec::new();
     let deadline = deadline(request.timeout_ms);
     for one in &request.partitions {

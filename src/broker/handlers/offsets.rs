@@ -227,7 +227,8 @@ where
 
 /// The partitions that a request names more than once.
 async fn repeated(call: &Call, request: &ListOffsetsRequest<'_>) -> FxHashSet<PartitionKey> {
-    let (mut seen, mut repeated) = (FxHashSet::default(), FxHashSet::default());
+    let mut seen = FxHashSet::default();
+    let mut repeated = FxHashSet::default();
     let mut steps = Steps::default();
     for topic in &request.topics {
         steps.next().await;
@@ -395,7 +396,8 @@ pub(super) async fn delete_records<'a>(
             partitions,
         },
     );
-    let (mut changes, mut logged) = (Vec::new(), 0);
+    let mut changes = Vec::new();
+    let mut logged = 0;
     // A filter would decode all topics without a yield.
     let audited = || {
         request

@@ -118,7 +118,8 @@ async fn set_vote(
 fn describe(call: &Call<impl Host>, cluster: ClusterFacts<'_>) -> PartitionData<'static> {
     let nodes =
         |members: &[Member]| -> Vec<NodeId> { members.iter().map(|one| one.node).collect() };
-    let (mut voters, mut state) = (nodes(cluster.voters()), call.quorum());
+    let mut voters = nodes(cluster.voters());
+    let mut state = call.quorum();
     if voters.is_empty() {
         voters.push(cluster.node());
         let alone = QuorumState {
@@ -184,7 +185,8 @@ async fn unknown(
     request: &DescribeQuorumRequest<'_>,
     version: i16,
 ) -> Result<DescribeQuorumResponse<'static>, EncodeError> {
-    let (flexible_from, mut steps) = (DescribeQuorumResponse::FLEXIBLE_FROM, Steps::default());
+    let flexible_from = DescribeQuorumResponse::FLEXIBLE_FROM;
+    let mut steps = Steps::default();
     let mut topics = ArrayBuilder::new(version, flexible_from);
     for topic in &request.topics {
         steps.next().await;

@@ -139,7 +139,8 @@ pub(crate) async fn describe_client_quotas(
         NameFilter::Present => *name != EntityName::Absent,
     };
     let mut entries = ArrayBuilder::new(call.version, DescribeClientQuotasResponse::FLEXIBLE_FROM);
-    let (mut last, mut steps) = (None, Steps::default());
+    let mut last = None;
+    let mut steps = Steps::default();
     while let Some((entity, quota)) = call.next_client_quota(last.as_ref()) {
         steps.next().await;
         let names = [&entity.user, &entity.client_id, &EntityName::Absent];
@@ -194,7 +195,8 @@ fn entity_of(entry: &asked::EntryData<'_>) -> Result<QuotaEntity, Refusal> {
                 EntityName::Exact(name.to_owned())
             }
             Some(name) => {
-                let (bytes, most) = (name.len(), NAME_BYTES_MAX[at]);
+                let bytes = name.len();
+                let most = NAME_BYTES_MAX[at];
                 return Err(invalid(format!(
                     "the name of a {kind} has {bytes} bytes; use 1 to {most}"
                 )));
@@ -213,9 +215,11 @@ fn entity_of(entry: &asked::EntryData<'_>) -> Result<QuotaEntity, Refusal> {
 }
 
 fn command_of(entity: ClientEntity, entry: &asked::EntryData<'_>) -> Result<Command, Refusal> {
-    let (mut set, mut removed) = (ClientQuota::default(), [false; 4]);
+    let mut set = ClientQuota::default();
+    let mut removed = [false; 4];
     for op in &entry.ops {
-        let (key, value) = (&*op.key, op.value);
+        let key = &*op.key;
+        let value = op.value;
         let Some(at) = CLIENT_QUOTA_KEYS.iter().position(|known| *known == key) else {
             return Err(invalid(format!(
                 "Invalid configuration key {}; use one of {}",
@@ -250,7 +254,8 @@ pub(crate) async fn alter_client_quotas<'a>(
     request: &AlterClientQuotasRequest<'a>,
 ) -> Result<AlterClientQuotasResponse<'a>, CloseReason> {
     let twice = duplicates(request.entries.iter().map(|it| entity_of(&it).ok())).await;
-    let (mut judged, mut steps) = (Vec::new(), Steps::default());
+    let mut judged = Vec::new();
+    let mut steps = Steps::default();
     for entry in &request.entries {
         steps.take(STEPS_OF_A_COMMAND).await;
         let command = entity_of(&entry).and_then(|entity| {

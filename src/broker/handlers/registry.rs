@@ -124,7 +124,8 @@ async fn allowed(
     if matches!(operation, Write | Delete | AlterConfigs) {
         user.admit_change()?;
     }
-    let (mut places, mut steps) = (Vec::new(), Steps::default());
+    let mut places = Vec::new();
+    let mut steps = Steps::default();
     for (place, subject) in (0..).zip(&request.subjects) {
         steps.next().await;
         let resource = resource(&subject);

@@ -70,7 +70,8 @@ pub(crate) async fn elect_leaders<'a>(
     let encoding = (call.version, ElectLeadersResponse::FLEXIBLE_FROM);
     let mut results = ArrayBuilder::new(encoding.0, encoding.1);
     let mut add = |topic: String, partition_result: Array<'a, PartitionResult<'a>>| {
-        let (topic, nested) = (topic.into(), partition_result.len());
+        let topic = topic.into();
+        let nested = partition_result.len();
         results.push_with(
             nested,
             ReplicaElectionResult {
@@ -270,7 +271,9 @@ fn ongoing(
     reassignment: Option<&Reassignment>,
     moves: &[Replica],
 ) -> OngoingPartitionReassignment<'static> {
-    let (mut replicas, mut adding, mut removing) = (Vec::new(), Vec::new(), Vec::new());
+    let mut replicas = Vec::new();
+    let mut adding = Vec::new();
+    let mut removing = Vec::new();
     for &Replica { node, lane } in &place.replicas {
         let to = moves
             .iter()

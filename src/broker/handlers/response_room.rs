@@ -31,7 +31,8 @@ impl<'a> ResponseRoom<'a> {
     /// # Errors
     /// The code for its remaining entries. Clients ask for these again.
     pub(super) fn check(&self) -> Result<(), ErrorCode> {
-        let (call, bytes) = (self.call, self.bytes.get());
+        let call = self.call;
+        let bytes = self.bytes.get();
         let is_full = bytes >= self.call.memory.described_bytes_max()
             || call.fetch_bytes().get() >= call.config().limits.fetch_bytes_per_core_max;
         if is_full && bytes >= ALWAYS_BYTES {
@@ -47,7 +48,8 @@ impl<'a> ResponseRoom<'a> {
     /// [`CloseReason::CoreFull`] if the other responses have filled the core.
     pub(super) fn take(&self, bytes: usize) -> Result<(), CloseReason> {
         self.add(bytes);
-        let (call, bytes) = (self.call, self.bytes.get());
+        let call = self.call;
+        let bytes = self.bytes.get();
         let bytes_max = call.config().limits.fetch_bytes_per_core_max;
         if bytes >= ALWAYS_BYTES && call.fetch_bytes().get() - bytes >= bytes_max {
             return Err(CloseReason::CoreFull { bytes, bytes_max });

@@ -46,7 +46,8 @@ pub(crate) async fn sasl_handshake<'a>(
         }
     };
     if code != ErrorCode::None {
-        let (user, reason) = (None, reason.to_owned());
+        let user = None;
+        let reason = reason.to_owned();
         call.refuse_login(
             session,
             &shown(&request.mechanism),

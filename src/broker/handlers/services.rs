@@ -58,7 +58,8 @@ pub(crate) async fn describe_health(
     call: &Call,
     _: &DescribeHealthRequest,
 ) -> Result<DescribeHealthResponse<'static>, CloseReason> {
-    let (sources, mut response) = (call.health_sources(), DescribeHealthResponse::default());
+    let sources = call.health_sources();
+    let mut response = DescribeHealthResponse::default();
     // The judgement takes locks.
     let judging =
         off_core(move || sources.map(|(health, registry)| own_problems(&health, &registry)));

@@ -219,7 +219,8 @@ pub(crate) async fn describe_offsets<'a>(
     if let Err(refusal) = call.require_share_groups() {
         return call.refuse(request, refusal.code, NOT_FINALIZED).await;
     }
-    let (room, mut steps) = (ResponseRoom::new(call), Steps::default());
+    let room = ResponseRoom::new(call);
+    let mut steps = Steps::default();
     let flexible_from = DescribeShareGroupOffsetsResponse::FLEXIBLE_FROM;
     let mut groups = ArrayBuilder::new(call.version, flexible_from);
     for asked in &request.groups {
@@ -257,7 +258,8 @@ async fn offsets_of<'a>(
         GroupRequest::ExportShareProgress(&export),
     )
     .await?;
-    let (mut begun, mut steps) = (BTreeMap::new(), Steps::default());
+    let mut begun = BTreeMap::new();
+    let mut steps = Steps::default();
     let mut named: Vec<(Cow<'a, str>, Vec<i32>)> = Vec::new();
     for topic in &exported.topics {
         let Ok(found) = call.resolve(Operation::Describe, &*topic.name) else {
@@ -312,7 +314,8 @@ async fn with_lags<'a>(
             .err()
             .copied()
             .filter(|code| *code == ErrorCode::TopicAuthorizationFailed);
-        let (found, mut partitions) = (found.ok(), Vec::new());
+        let found = found.ok();
+        let mut partitions = Vec::new();
         let topic_id = found.as_ref().map_or(TopicId::ZERO, |topic| topic.id);
         for index in indexes {
             steps.next().await;

@@ -236,7 +236,9 @@ mod tests {
         // Proves that each served version has a message table, that rows are sorted by key, and
         // that only Produce is listed below its first table.
         for row in TABLE {
-            let (info, first, last) = (row.api.info(), row.first, row.last);
+            let info = row.api.info();
+            let first = row.first;
+            let last = row.last;
             assert!(first <= last && last <= info.last, "{} {last}", info.name);
             assert!(
                 first >= info.first || row.api == ApiKey::Produce,

@@ -94,7 +94,8 @@ pub(crate) async fn alter_tenant(
 
 fn alteration(request: &AlterTenantRequest<'_>) -> Result<AlterTenant, Refusal> {
     let invalid = |message: String| Refusal::new(ErrorCode::InvalidRequest, message);
-    let (metadata, admins) = (request.metadata.as_ref(), request.admins.as_ref());
+    let metadata = request.metadata.as_ref();
+    let admins = request.admins.as_ref();
     let entries = request.quotas.len()
         + metadata.map_or(0, streambus_proto::wire::Array::len)
         + admins.map_or(0, streambus_proto::wire::Array::len);

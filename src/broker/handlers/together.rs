@@ -60,7 +60,8 @@ pub(super) async fn describe_each<'a, T: Element<'a>, F: Future<Output = T>>(
     let mut steps = Steps::default();
     for names in names.chunks(DESCRIBED_AT_ONCE) {
         steps.take(STEPS_OF_A_DESCRIPTION * names.len()).await;
-        let (names, before) = (names.iter().cloned(), described.written_bytes());
+        let names = names.iter().cloned();
+        let before = described.written_bytes();
         for one in together(DESCRIBED_AT_ONCE, names, |name| {
             describe(name, room.check())
         })
@@ -78,7 +79,8 @@ pub(super) async fn without_repeats<'a>(
     names: impl IntoIterator<Item = Cow<'a, str>>,
 ) -> Vec<Cow<'a, str>> {
     let mut steps = Steps::default();
-    let (mut seen, mut kept) = (BTreeSet::new(), Vec::new());
+    let mut seen = BTreeSet::new();
+    let mut kept = Vec::new();
     for name in names {
         steps.next().await;
         if seen.insert(name.clone()) {
@@ -135,9 +137,11 @@ mod tests {
         // Proves that the results keep the order of the entries, whichever finishes first, and that
         // the number of entries in progress stays within the bound.
         run_alone(async {
-            let (now, most) = (Cell::new(0), Cell::new(0));
+            let now = Cell::new(0);
+            let most = Cell::new(0);
             let handle = |entry: u64| {
-                let (now, most) = (&now, &most);
+                let now = &now;
+                let most = &most;
                 async move {
                     now.set(now.get() + 1);
                     most.set(most.get().max(now.get()));

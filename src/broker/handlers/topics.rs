@@ -64,7 +64,8 @@ pub(super) async fn create_each(
     let mut results = Vec::with_capacity(request.topics.len());
     let mut commands = Vec::new();
     let mut places = Vec::new();
-    let (repeated, mut has_caught_up) = (RepeatedNodes::default(), false);
+    let repeated = RepeatedNodes::default();
+    let mut has_caught_up = false;
     let mut answered = BTreeSet::new();
     for topic in &request.topics {
         steps.take(1 + topic.configs.len()).await;
@@ -126,7 +127,8 @@ async fn judge_all(
     call: &Call<impl Host>,
     commands: Vec<Command>,
 ) -> Vec<streambus_metadata::Decision> {
-    let (mut decisions, mut steps) = (Vec::with_capacity(commands.len()), Steps::default());
+    let mut decisions = Vec::with_capacity(commands.len());
+    let mut steps = Steps::default();
     for command in commands {
         steps.take(STEPS_OF_A_COMMAND).await;
         decisions.push(call.judge(&command).map(std::sync::Arc::new));

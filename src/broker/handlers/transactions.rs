@@ -97,7 +97,8 @@ pub(crate) async fn init_producer_id(
         id: ProducerId(request.producer_id),
         epoch: ProducerEpoch(request.producer_epoch),
     };
-    let (has_id, has_epoch) = (producer.id.0 >= 0, producer.epoch.0 >= 0);
+    let has_id = producer.id.0 >= 0;
+    let has_epoch = producer.epoch.0 >= 0;
     let answer = if has_id == has_epoch {
         let wanted = TransactionRequest::InitProducerId {
             timeout_ms: request.transaction_timeout_ms,
@@ -429,7 +430,8 @@ async fn write_marker(
         },
         timestamp_ms: wall_ms(),
     };
-    let (mut keys, mut places) = (Vec::new(), Vec::new());
+    let mut keys = Vec::new();
+    let mut places = Vec::new();
     for topic in &marker.topics {
         steps.next().await;
         // This topic keeps the state of transactions. No transaction writes to it.
@@ -457,7 +459,8 @@ async fn write_marker(
     let written = call.write_markers(markers).await;
     // One result for each partition that exists, in the order of the partitions.
     let mut written = written.into_iter();
-    let (mut keys, mut first_error) = (keys.into_iter(), None);
+    let mut keys = keys.into_iter();
+    let mut first_error = None;
     let flexible_from = WriteTxnMarkersResponse::FLEXIBLE_FROM;
     let mut topics = ArrayBuilder::new(call.version, flexible_from);
     for topic in &marker.topics {
@@ -513,10 +516,8 @@ pub(crate) async fn describe_transactions<'a>(
             ..state
         }
     };
-    let (flexible_from, ids) = (
-        DescribeTransactionsResponse::FLEXIBLE_FROM,
-        &request.transactional_ids,
-    );
+    let flexible_from = DescribeTransactionsResponse::FLEXIBLE_FROM;
+    let ids = &request.transactional_ids;
     Ok(DescribeTransactionsResponse {
         transaction_states: describe_each(call, flexible_from, ids, &describe).await?,
         ..DescribeTransactionsResponse::default()
@@ -550,7 +551,8 @@ pub(crate) async fn list_transactions(
     request: &ListTransactionsRequest<'_>,
 ) -> Result<ListTransactionsResponse<'static>, CloseReason> {
     let flexible_from = ListTransactionsResponse::FLEXIBLE_FROM;
-    let (mut states, mut unknown) = (Vec::new(), ArrayBuilder::new(call.version, flexible_from));
+    let mut states = Vec::new();
+    let mut unknown = ArrayBuilder::new(call.version, flexible_from);
     let mut steps = Steps::default();
     for name in &request.state_filters {
         steps.next().await;

@@ -64,7 +64,8 @@ pub(crate) async fn describe_users(
         call.version,
         DescribeUserScramCredentialsResponse::FLEXIBLE_FROM,
     );
-    let (admin, mut steps) = (call.admin_user(), Steps::default());
+    let admin = call.admin_user();
+    let mut steps = Steps::default();
     let of_admin = || {
         Hash::ALL
             .map(|hash| (hash.code(), *ITERATIONS.start()))
@@ -116,7 +117,9 @@ fn stored(
     hash: Hash,
     upsertion: &ScramCredentialUpsertion<'_>,
 ) -> Result<StoredCredential, Refusal> {
-    let (given, least, most) = (upsertion.iterations, ITERATIONS.start(), ITERATIONS.end());
+    let given = upsertion.iterations;
+    let least = ITERATIONS.start();
+    let most = ITERATIONS.end();
     let iterations = u32::try_from(given)
         .ok()
         .filter(|count| ITERATIONS.contains(count));
@@ -125,7 +128,8 @@ fn stored(
             "{given} iterations are too few or too many; use {least} to {most}"
         ))
     })?;
-    let (salt, salted) = (&*upsertion.salt, &*upsertion.salted_password);
+    let salt = &*upsertion.salt;
+    let salted = &*upsertion.salted_password;
     if !(1..=SALT_BYTES_MAX).contains(&salt.len()) || salted.len() != hash.bytes() {
         return Err(unacceptable(format!(
             "the salt must have 1 to {SALT_BYTES_MAX} bytes, and the salted password {}",
@@ -206,7 +210,8 @@ pub(crate) async fn alter_users(
         .upsertions
         .iter()
         .map(|one| (one.name.clone(), one.mechanism, Some(one)));
-    let (mut commands, mut steps) = (BTreeMap::new(), Steps::default());
+    let mut commands = BTreeMap::new();
+    let mut steps = Steps::default();
     for (name, mechanism, upsertion) in deletions.chain(upsertions) {
         steps.take(STEPS_OF_A_COMMAND).await;
         let entry = commands.entry(name.into_owned());

@@ -184,7 +184,8 @@ impl Broker {
     /// Why the connection closes. The request must not run in the default tenant instead.
     pub(super) fn visit(&self, conn: &Conn, id: &str) -> Result<Rc<Conn>, String> {
         let is_allowed = self.shard.image(|image| {
-            let (principal, alter) = (&conn.principal, super::access::Operation::Alter);
+            let principal = &conn.principal;
+            let alter = super::access::Operation::Alter;
             let cluster = super::access::ResourceName::Cluster;
             let access = conn.access.as_ref();
             // Rights that stem from the lack of an ACL reach no tenant.
@@ -252,7 +253,8 @@ impl Broker {
     /// kernel.
     pub(super) fn closed(&self) {
         self.open.set(self.open.get() - 1);
-        let (open, peak) = (self.open.get(), self.open_peak.get());
+        let open = self.open.get();
+        let peak = self.open_peak.get();
         if peak >= CROWD && open <= peak / 4 {
             self.open_peak.set(open);
             // Within this time, the last connections and their requests to other cores end.

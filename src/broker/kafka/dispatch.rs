@@ -183,7 +183,8 @@ pub(crate) async fn dispatch(
     let mut reader = Reader::new(&frame);
     reader.set_entries_left(HEADER_ENTRIES_MAX);
     let header = RequestHeader::read(&mut reader)?;
-    let (api_key, version) = (header.api_key, header.api_version);
+    let api_key = header.api_key;
+    let version = header.api_version;
     let not_served = CloseReason::NotServed { api_key, version };
     let Some(row) = broker.apis.row(api_key) else {
         return Err(not_served);

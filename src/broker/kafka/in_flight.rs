@@ -322,7 +322,8 @@ mod tests {
         // Proves that charges stop growing at the bound, that exactly one may grow beyond it, and
         // that its turn and its bytes are released.
         let all = InFlight::new(100);
-        let (mut first, mut second) = (all.charge(60), all.charge(40));
+        let mut first = all.charge(60);
+        let mut second = all.charge(40);
         assert!(all.is_full());
         assert!(!all.is_crowded());
         let (crowded, _) = all.crowded();
@@ -357,7 +358,8 @@ mod tests {
             (500, Service, 500, true),
         ] {
             let all = InFlight::new(100);
-            let (mut turn, mut other) = (all.charge(0), all.charge(counted));
+            let mut turn = all.charge(0);
+            let mut other = all.charge(counted);
             assert!(all.try_grow(&mut turn, 1_000, Large) && turn.is_above_the_limit());
             let has_grown = all.try_grow(&mut other, bytes, claimant);
             assert_eq!(has_grown, expected, "{counted} {claimant:?} {bytes}");

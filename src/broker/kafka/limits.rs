@@ -143,7 +143,8 @@ mod tests {
 
     #[test]
     fn other_nodes_cannot_take_the_last_sockets_of_clients() {
-        let (limits, of_node) = (ConnectionLimits::new(9, 9), Arc::<SocketBudget>::default());
+        let limits = ConnectionLimits::new(9, 9);
+        let of_node = Arc::<SocketBudget>::default();
         of_node.limit(1);
         limits.limit_sockets(2, 1, &of_node);
         let link = of_node.take(0).unwrap();

@@ -408,7 +408,9 @@ mod tests {
                 .map(|node| Replica { node, lane: 1 })
                 .into(),
         );
-        let (of_cores, of_nodes, mut image) = (view(Core), view(Node), Image::default());
+        let of_cores = view(Core);
+        let of_nodes = view(Node);
+        let mut image = Image::default();
         for (own, other, brokers, replicas) in [
             (&of_nodes, Node, "3:9092 4:9092", [3, 4]),
             (
@@ -453,8 +455,10 @@ mod tests {
             lane,
         };
         let place = PartitionPlace::new(vec![on(3, 3), on(4, 3)]);
-        let (view_of_cores, view_of_nodes) = (view(Advertise::Core), view(Advertise::Node));
-        let (of_cores, mut image) = (image(Advertise::Core), image(Advertise::Node));
+        let view_of_cores = view(Advertise::Core);
+        let view_of_nodes = view(Advertise::Node);
+        let of_cores = image(Advertise::Core);
+        let mut image = image(Advertise::Node);
         let cores = view_of_cores.of(&of_cores);
         let ids: Vec<(i32, u16)> = cores.brokers().iter().map(|b| (b.id.0, b.port)).collect();
         let expected = [

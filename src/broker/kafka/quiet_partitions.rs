@@ -76,7 +76,8 @@ impl QuietPartitions {
 
     /// The partitions in `named` that are not watched at their positions.
     pub(crate) fn others(&self, named: &[ReadPosition]) -> Vec<ReadPosition> {
-        let (quiet, mut others) = (self.watches.quiet.borrow(), Vec::new());
+        let quiet = self.watches.quiet.borrow();
+        let mut others = Vec::new();
         for run in named.chunk_by(|one, other| one.topic == other.topic) {
             let Some(watched) = quiet.get(&run[0].topic) else {
                 others.extend_from_slice(run);
@@ -136,11 +137,9 @@ impl QuietPartitions {
         together: Vec<(FetchedName, AwaitItem)>,
     ) {
         let (names, items): (Vec<_>, Vec<_>) = together.into_iter().unzip();
-        let (messenger, total, watches) = (
-            messenger.clone(),
-            Rc::clone(total),
-            Rc::clone(&self.watches),
-        );
+        let messenger = messenger.clone();
+        let total = Rc::clone(total);
+        let watches = Rc::clone(&self.watches);
         total.update(|total| total + names.len());
         let watching = async move {
             if !watches.is_dropped.get() {

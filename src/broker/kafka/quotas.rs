@@ -112,7 +112,8 @@ impl ConnQuotas {
             let active = image
                 .tenant(id)
                 .filter(|it| it.status == TenantStatus::Active);
-            let (owner, quotas) = (QuotaOwner::of_tenant(id), active?.quotas);
+            let owner = QuotaOwner::of_tenant(id);
+            let quotas = active?.quotas;
             for (rate, quota) in TENANT_RATES {
                 pay(rate, owner.clone(), quotas.limit(quota));
             }
@@ -191,7 +192,8 @@ impl Metering {
 
     /// Pauses the connection for at least this long. Returns the end of that time.
     pub(super) fn pause(&mut self, now: Instant, pause: Duration) -> Instant {
-        let (from, until) = (self.paused_until.map_or(now, |it| it.max(now)), now + pause);
+        let from = self.paused_until.map_or(now, |it| it.max(now));
+        let until = now + pause;
         if until > from {
             self.paused_until = Some(until);
             if let Some((account, _)) = &self.tenant {
@@ -263,7 +265,8 @@ mod tests {
         // Each entity is added in turn, from the least specific on, and takes over. The last two
         // columns say whether the user and the client id have the quota for themselves.
         let exact = |name: &str| EntityName::Exact(name.to_owned());
-        let (absent, default) = (|| EntityName::Absent, || EntityName::Default);
+        let absent = || EntityName::Absent;
+        let default = || EntityName::Default;
         let mut image = Image::default();
         let absorb = |image: &mut Image, change| {
             image.absorb(&Delta {

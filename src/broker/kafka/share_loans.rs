@@ -91,9 +91,12 @@ impl SessionLoans {
         if !self.is_granted.take() {
             return;
         }
-        let (shard, (group, member)) = (Rc::clone(&self.shard), self.member.clone());
-        let (loan, ended) = ((self.holder.0, self.claims.get()), Rc::new(Notify::new()));
-        let (leader, lock_end) = (shard.image.leader(key), now() + lock);
+        let shard = Rc::clone(&self.shard);
+        let (group, member) = self.member.clone();
+        let loan = (self.holder.0, self.claims.get());
+        let ended = Rc::new(Notify::new());
+        let leader = shard.image.leader(key);
+        let lock_end = now() + lock;
         self.open.set(Some(Rc::clone(&ended)));
         let confirming = async move {
             loop {

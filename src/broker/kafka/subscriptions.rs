@@ -27,10 +27,8 @@ pub(crate) struct SubscriptionCache {
 impl SubscriptionCache {
     /// The subscriptions in the core's metadata, in the order of their names.
     pub(crate) async fn current(&self, shard: &Shard) -> CompiledSubscriptions {
-        let (known, index) = (
-            Rc::clone(&self.compiled.borrow()),
-            shard.image(|it| it.index()),
-        );
+        let known = Rc::clone(&self.compiled.borrow());
+        let index = shard.image(|it| it.index());
         if self.index.get() == Some(index) {
             return known;
         }

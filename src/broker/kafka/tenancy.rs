@@ -227,17 +227,16 @@ impl Access for TenantAccess {
         let is_granted = || {
             let acls = self.rights.acls_of(&self.tenant.marked);
             let grantors = Namespace::Tenant(self.tenant.id()).grantors(image, operation, resource);
-            let (who, operation) = (self.who(principal), operation.in_acls());
+            let who = self.who(principal);
+            let operation = operation.in_acls();
             acls.is_some_and(|acls| acls.allows_by(grantors, who, operation, resource.in_acls()))
         };
         !self.has_acls || is_admin() || is_granted()
     }
 
     fn allows_writing(&self, principal: &Principal) -> bool {
-        let (acls, who) = (
-            self.rights.acls_of(&self.tenant.marked),
-            self.who(principal),
-        );
+        let acls = self.rights.acls_of(&self.tenant.marked);
+        let who = self.who(principal);
         acls.is_some_and(|acls| acls.allows_some(who, AclOperation::Write, ResourceType::Topic))
     }
 }

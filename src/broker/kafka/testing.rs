@@ -173,7 +173,8 @@ pub fn sent<'a>(response: &impl Message<'a>, version: i16) -> Vec<u8> {
     let mut writer = Writer::new();
     response.write(&mut writer, version).expect("a response");
     let (bytes, splices) = writer.into_parts();
-    let (mut whole, mut written) = (Vec::new(), 0);
+    let mut whole = Vec::new();
+    let mut written = 0;
     for splice in splices {
         let (encoded, begin) = splice.encoded.expect("a response without records");
         whole.extend_from_slice(&bytes[written..splice.position]);
@@ -220,7 +221,8 @@ impl TestHost {
     /// Lets the cluster have the newest version.
     pub fn finalize(&self) {
         let mut image = self.image.borrow_mut();
-        let (after, index) = (image.index(), image.index().next());
+        let after = image.index();
+        let index = image.index().next();
         let changes = vec![Change::VersionFinalized {
             version: streambus_metadata::Versions::OWN.newest,
         }];
@@ -324,7 +326,8 @@ pub async fn dispatched(
     frame: &[u8],
 ) -> Vec<u8> {
     let metrics = Rc::new(CoreMetrics::new(&Registry::new(), 0, 1));
-    let (mesh, mut image) = (mesh_seeds(1).remove(0).grow(), image(topics));
+    let mesh = mesh_seeds(1).remove(0).grow();
+    let mut image = image(topics);
     image.absorb(&Delta {
         after: image.index(),
         index: image.index().next(),
@@ -341,10 +344,8 @@ pub async fn dispatched(
         Guard::default(),
         apis,
     );
-    let (frame, mut charge) = (
-        Buf::from(frame[LENGTH_BYTES..].to_vec()),
-        broker.in_flight.charge(0),
-    );
+    let frame = Buf::from(frame[LENGTH_BYTES..].to_vec());
+    let mut charge = broker.in_flight.charge(0);
     let slices = match dispatch(&broker, conn, frame, &mut charge)
         .await
         .expect("a response")

@@ -57,7 +57,8 @@ pub(super) struct LinkSeed(
 
 /// The seeds for core 0 and for the control thread.
 pub(super) fn link_seeds() -> [LinkSeed; 2] {
-    let (mut up, mut down) = (mesh_seeds(2), mesh_seeds(2));
+    let mut up = mesh_seeds(2);
+    let mut down = mesh_seeds(2);
     [CORE, THREAD].map(|_| LinkSeed(up.remove(0), down.remove(0)))
 }
 
@@ -193,7 +194,8 @@ mod tests {
             let commands = Rc::new(Controller::default());
             let passing = Rc::clone(&commands);
             let _task = spawn(async move { passing.pass_on(ControlLink(core.0.grow())).await });
-            let (file, mut refused) = (view().file().clone(), 0);
+            let file = view().file().clone();
+            let mut refused = 0;
             for _ in 0..4_100 {
                 let submitted = commands.submit(Command::BalanceLeaders, file.clone());
                 let answer = timeout(Duration::from_millis(10), submitted).await;

@@ -52,10 +52,8 @@ pub(super) fn begin(
     commands: Rc<Controller>,
 ) -> Result<ControlLink, String> {
     let [own, other] = link_seeds();
-    let (start, file) = (
-        Arc::clone(start),
-        messenger.image.with(|image| image.file().clone()),
-    );
+    let start = Arc::clone(start);
+    let file = messenger.image.with(|image| image.file().clone());
     let spawned = spawn_thread("control", move || async move {
         take_control_cpu();
         match run(start, file, other).await {
@@ -94,7 +92,8 @@ fn member(start: &Start) -> &Membership {
 
 /// Takes part in the cluster. Returns when the node has left it, or must end.
 async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), String> {
-    let (member, config) = (member(&start), &start.config);
+    let member = member(&start);
+    let config = &start.config;
     super::task_dumps::offer();
     second_cluster::check(Path::new(&config.data.dir), &member.own).await?;
     let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
@@ -127,7 +126,8 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
         log.into_journal(),
         &start.around.registry,
     );
-    let (scrub, health) = (MetadataScrub::of(config), Arc::clone(&start.around.health));
+    let scrub = MetadataScrub::of(config);
+    let health = Arc::clone(&start.around.health);
     let quorum = Cell::new(Some(spawn(async move {
         if let Some(reason) = Box::pin(quorum.run(scrub, health)).await {
             halt::<()>(&reason).await;
@@ -252,7 +252,8 @@ impl ControlThread {
 
     /// No replica may be elected whose disk has failed before the first heartbeat.
     async fn report_disks(&self) -> Result<(), String> {
-        let (start, (version, _)) = (&self.start, self.handle.registered_start());
+        let start = &self.start;
+        let (version, _) = self.handle.registered_start();
         let broker_epoch = self
             .handle
             .broker_epoch(member(start).registration.incarnation);
@@ -260,7 +261,8 @@ impl ControlThread {
         let Some(broker_epoch) = broker_epoch.filter(|_| is_due) else {
             return Ok(());
         };
-        let (node, disks) = (start.identity.node, start.disks.report(broker_epoch, &[]));
+        let node = start.identity.node;
+        let disks = start.disks.report(broker_epoch, &[]);
         self.submit_at_start(ReportDisks { node, disks }.into())
             .await
     }
@@ -270,7 +272,8 @@ impl ControlThread {
     async fn report_lost_cache(&self) -> Result<(), String> {
         let failed = |error| format!("{error}; check the disk, and start the node again");
         let marks = LeftMarks::of(Path::new(&self.start.config.data.dir)).map_err(failed)?;
-        let (node, topics) = (self.start.identity.node, marks.topics());
+        let node = self.start.identity.node;
+        let topics = marks.topics();
         if topics.is_empty() {
             return Ok(());
         }
@@ -347,7 +350,8 @@ impl ControlThread {
 
     /// Lets other nodes lead the partitions of this one and decide about the metadata.
     async fn hand_over(&self, cores: &CoresLink) {
-        let (handle, member) = (&self.handle, member(&self.start));
+        let handle = &self.handle;
+        let member = member(&self.start);
         // A core that is stuck answers no client either.
         let _ = timeout(HAND_OVER_WITHIN, handle.end_session(cores)).await;
         if let Some(broker_epoch) = handle.broker_epoch(member.registration.incarnation) {

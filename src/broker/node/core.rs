@@ -239,7 +239,8 @@ fn begin_control(
     )
     .detach();
     spawn_in(Queue::Background, keep_rebalancing(Rc::clone(shard))).detach();
-    let (publisher, scrub) = (shard.messenger.clone(), MetadataScrub::of(&start.config));
+    let publisher = shard.messenger.clone();
+    let scrub = MetadataScrub::of(&start.config);
     let health = Arc::clone(&start.around.health);
     let running = Rc::clone(&controller);
     let task = spawn(async move {
@@ -283,7 +284,8 @@ async fn meet_other_nodes(
     shard: &Rc<Shard>,
     broker: &Broker,
 ) -> Option<Rc<dyn OtherNodes>> {
-    let (member, core) = (start.cluster.as_ref()?, usize::from(shard.core().0));
+    let member = start.cluster.as_ref()?;
+    let core = usize::from(shard.core().0);
     shard
         .upkeep
         .checkpoints

@@ -21,9 +21,11 @@ const REFUSALS_MAX: u32 = 3;
 
 /// Runs on core 0 until the node stops.
 pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
-    let (disks, mut slow) = (&start.disks, SlowDisks::of_one_node());
+    let disks = &start.disks;
+    let mut slow = SlowDisks::of_one_node();
     let mut states = vec![DiskState::Sound; disks.directories().len()];
-    let (mut failed, mut refusals) = (disks.failed(), vec![0; states.len()]);
+    let mut failed = disks.failed();
+    let mut refusals = vec![0; states.len()];
     while !shard.lifecycle.is_stopping() {
         if shard.image(|image| image.version()) < FOURTH_VERSION {
             // A drain may follow the upgrade at once.
@@ -107,12 +109,11 @@ fn judge(
 
 /// The report, if this start is registered and the metadata say something else.
 fn news(start: &Start, image: &NodeView, states: &[DiskState]) -> Option<ReportDisks> {
-    let (node, member) = (image.node(), start.cluster.as_ref());
+    let node = image.node();
+    let member = start.cluster.as_ref();
     let registered = image.registration(node)?;
-    let (before, disks) = (
-        image.disks(node),
-        start.disks.report(registered.broker_epoch, states),
-    );
+    let before = image.disks(node);
+    let disks = start.disks.report(registered.broker_epoch, states);
     // In a cluster, the control thread makes the first report of a start.
     let has_begun = member.is_none_or(|member| {
         member.registration.incarnation == registered.incarnation && image.serves(node)

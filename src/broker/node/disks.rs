@@ -78,7 +78,8 @@ impl Disks {
     }
 
     fn survey(data: &DataConfig, may_fail: bool) -> Result<Disks, DisksError> {
-        let (home, directories) = (Path::new(&data.dir), data.directories());
+        let home = Path::new(&data.dir);
+        let directories = data.directories();
         let mut disks = Disks {
             all: Vec::new(),
             lanes: BTreeMap::new(),
@@ -189,7 +190,8 @@ impl Disks {
                 }
                 read => read.map_err(DisksError::Unread)?,
             };
-            let (found, own) = (String::from_utf8_lossy(&found), owner(identity));
+            let found = String::from_utf8_lossy(&found);
+            let own = owner(identity);
             if found.trim() != own {
                 return Err(DisksError::Mismatch(format!(
                     "{} names {:.200}, but this is {own}: mount the right disk, or empty this one",

@@ -23,7 +23,8 @@ pub(super) fn decide(
         0 if before == 0 => cores.max(bounded(config.data.dirs.0.len())),
         0 if version < THIRD_VERSION => before,
         0 => {
-            let (storage, before) = (&config.storage, before.max(disks.noted_lanes()));
+            let storage = &config.storage;
+            let before = before.max(disks.noted_lanes());
             let log_bytes = storage.wal_file_bytes * storage.wal_files_max as u64;
             let on_disk = disks.room_for_lanes(log_bytes, storage.min_free_bytes);
             let in_memory = node_memory_bytes(&config.node) / CORE_MEMORY_BYTES;

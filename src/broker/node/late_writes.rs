@@ -38,7 +38,8 @@ pub async fn await_late_writes(disks: &Disks) -> Result<(), LateWrite> {
     if planted::on("ignore-late-writes") {
         return Ok(());
     }
-    let (mut began, mut has_warned) = (None, false);
+    let mut began = None;
+    let mut has_warned = false;
     for path in disks.directories().flat_map(files_with_direct_writes) {
         // This process can't use a file that it can't open. Recovery reports or repairs that.
         while disk::has_writer(&path).unwrap_or(false) {

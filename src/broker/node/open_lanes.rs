@@ -36,8 +36,9 @@ pub(super) async fn open_lanes(
 ) -> Result<Vec<OpenedLane>, String> {
     let mut opened = Vec::new();
     for number in lanes_of(start, core).filter(|lane| !start.disks.is_offline(*lane)) {
-        let (directory, disk, began) =
-            (start.disks.lane(number), start.disks.disk_of(number), now());
+        let directory = start.disks.lane(number);
+        let disk = start.disks.disk_of(number);
+        let began = now();
         let (lane, recovery, is_known) = match open_lane(start, image, number).await {
             Ok(opened) => opened,
             Err(Unopened::Lost(reason)) if disk > 0 && image.version() >= FOURTH_VERSION => {
@@ -129,7 +130,8 @@ async fn open_lane(
     image: &Image,
     number: u16,
 ) -> Result<(Rc<Lane>, Recovery, bool), Unopened> {
-    let (config, directory) = (&start.config, start.disks.lane(number));
+    let config = &start.config;
+    let directory = start.disks.lane(number);
     let known = image.lane_partitions(start.identity.node);
     let known = known.get(usize::from(number)).copied().unwrap_or(0);
     let is_new = start.cluster.as_ref().is_some_and(|member| member.is_new);
@@ -209,7 +211,8 @@ fn is_damage(error: &StorageError) -> bool {
 /// would lead its partitions without their records, and the other replicas would remove theirs.
 /// Returns `false` for one that is accepted as new.
 async fn check_identity(start: &Start, number: u16, id: u64) -> Result<bool, String> {
-    let (directory, path) = (start.disks.lane(number), start.disks.id_file(number));
+    let directory = start.disks.lane(number);
+    let path = start.disks.id_file(number);
     let may_be_new = start
         .cluster
         .as_ref()

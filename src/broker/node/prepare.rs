@@ -344,7 +344,8 @@ async fn identify(directory: &Path, config: &Config) -> Result<OpenedLog, NodeEr
         .map_err(|error| failed(error.to_string()))?;
     let found = &opened.identity;
     if node_id(config).is_some_and(|node| node != found.node) {
-        let (found, new) = (found.node.0, new.node.0);
+        let found = found.node.0;
+        let new = new.node.0;
         return Err(failed(format!(
             "it belongs to node {found}, but this is node {new}; set node.id={found} or choose another directory"
         )));

@@ -31,7 +31,8 @@ pub async fn prepare_rejoin(
     let mut lanes: BTreeMap<u16, BTreeMap<_, _>> = BTreeMap::new();
     for topic in image.topics() {
         for (index, place) in (0..).zip(&topic.partitions) {
-            let (topic, lane) = (topic.id, place.lane_on(identity.node));
+            let topic = topic.id;
+            let lane = place.lane_on(identity.node);
             if let Some(lost) = lane.map(|lane| lanes.entry(lane).or_default()) {
                 lost.insert(PartitionKey { topic, index }, Holes::AT_THE_END);
             }
@@ -60,7 +61,8 @@ pub async fn prepare_rejoin(
 /// If the directory can't be changed.
 pub async fn undo_rejoin(directory: &Path) -> Result<bool, RepairError> {
     let former = numbered(directory, "former").take_while(|path| disk::exists(path));
-    let (mark, metadata) = (directory.join(REJOIN), directory.join(METADATA_DIR));
+    let mark = directory.join(REJOIN);
+    let metadata = directory.join(METADATA_DIR);
     let Some(former) = former.last().filter(|_| disk::exists(&mark)) else {
         return Ok(false);
     };

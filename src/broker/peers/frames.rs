@@ -75,7 +75,8 @@ impl Frames {
     /// # Panics
     /// If the body is larger than [`FRAME_BYTES_MAX`], or the head has more than 255 bytes.
     pub fn push_batches(&mut self, kind: u8, head: &[u8], batches: &[Buf]) {
-        let (start, bytes) = (self.open.len(), self.bytes);
+        let start = self.open.len();
+        let bytes = self.bytes;
         let prefix = [kind, u8::try_from(head.len()).expect("a short head")];
         let mut checksum = self.begin(batch_frames::KIND, &prefix, head, batches);
         let mut parts = batches.iter();
@@ -243,7 +244,8 @@ impl FrameReader {
             let mut buf = buf.unwrap_or_else(|| BufMut::with_capacity(self.read_bytes));
             let mut wanted = HEADER_BYTES;
             if let Some([length @ .., kind]) = buf.as_slice().first_chunk::<HEADER_BYTES>() {
-                let (length, kind) = (u32::from_le_bytes(*length) as usize, *kind);
+                let length = u32::from_le_bytes(*length) as usize;
+                let kind = *kind;
                 if length > bytes_max {
                     let what = format!("a frame of {length} bytes is above {bytes_max}");
                     return Err(io::Error::new(io::ErrorKind::InvalidData, what));
@@ -290,7 +292,8 @@ impl FrameReader {
 
 /// The content of a whole frame. `None` if it does not match its checksum.
 fn checked(mut kind: u8, frame: &Buf) -> Option<Frame> {
-    let (mut start, end) = (HEADER_BYTES, frame.len() - CHECKSUM_BYTES);
+    let mut start = HEADER_BYTES;
+    let end = frame.len() - CHECKSUM_BYTES;
     let mut checksum = Hasher::new();
     if kind == batch_frames::KIND {
         checksum.update(&frame[..start]);

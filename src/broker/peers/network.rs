@@ -250,7 +250,8 @@ impl Network {
 
     async fn open(self: &Rc<Self>, to: &str, core: Option<CalledCore>) -> io::Result<PeerStream> {
         use io::ErrorKind::{ConnectionRefused, TimedOut, UnexpectedEof};
-        let (within, versions) = (self.timeouts().connect, self.versions);
+        let within = self.timeouts().connect;
+        let versions = self.versions;
         let permit = self.permit(if core.is_some() { 0 } else { CONTROL_SOCKETS })?;
         let stream = Box::pin(encryption::connect(to, within, self.tls.as_deref())).await?;
         let stream = self.peer(stream, permit);
@@ -294,7 +295,8 @@ impl Network {
     /// The newest version that this node and those at these addresses know. A node that was not
     /// called in the last minute counts as one of the oldest release.
     pub fn newest_of_all(&self, addresses: &[String]) -> u8 {
-        let (own, greetings) = (self.versions, self.greetings.borrow());
+        let own = self.versions;
+        let greetings = self.greetings.borrow();
         let newest = |to| greetings.get(to).map_or(own.oldest, |(newest, _)| *newest);
         addresses.iter().map(newest).fold(own.newest, u8::min)
     }
@@ -317,7 +319,8 @@ impl Network {
                     let Ok(permit) = self.permit(CONTROL_SOCKETS) else {
                         continue;
                     };
-                    let (network, serve) = (Rc::clone(&self), Rc::clone(&serve));
+                    let network = Rc::clone(&self);
+                    let serve = Rc::clone(&serve);
                     spawn(async move {
                         if let Some(stream) = network.welcome(stream, permit).await {
                             serve(stream).await;
@@ -399,8 +402,10 @@ impl Network {
         let (Ok(permit), Ok(stream)) = (self.permit(0), connection.stream.attach()) else {
             return;
         };
-        let (stream, counted) = (self.peer(stream, permit), Rc::clone(&self.adopted));
-        let (own, other) = (self.versions, connection.versions);
+        let stream = self.peer(stream, permit);
+        let counted = Rc::clone(&self.adopted);
+        let own = self.versions;
+        let other = connection.versions;
         spawn(async move {
             if handshake::answer(&stream, own, other).await.is_ok() {
                 serve(stream).await;
@@ -455,7 +460,8 @@ impl Network {
             }
             return;
         };
-        let (kind, at) = (error.kind(), now());
+        let kind = error.kind();
+        let at = now();
         if kind == io::ErrorKind::Unsupported && before.as_ref().is_none_or(|one| one.kind != kind)
         {
             tracing::warn!(to, %error, "can't talk to a node");

@@ -103,7 +103,9 @@ fn a_connection_goes_to_the_core_that_was_called() {
     // Proves that a core which does not serve yet refuses without opening the breaker, and that the
     // control thread keeps its own connections.
     on_a_host(async {
-        let (own, control, core) = (network(), network(), network());
+        let own = network();
+        let control = network();
+        let core = network();
         let say = async |stream: PeerStream, kind: u8| {
             FrameReader::new(stream.clone()).first().await.unwrap();
             send_frame(&stream, kind, &[]).await.unwrap();
@@ -146,7 +148,8 @@ fn golden_greetings_and_frames() {
             .await
             .unwrap();
         drop(stream);
-        let (other, mut buf) = (listener.accept().await.unwrap(), BufMut::with_capacity(99));
+        let other = listener.accept().await.unwrap();
+        let mut buf = BufMut::with_capacity(99);
         loop {
             let (count, more) = other.read(buf).await;
             buf = more;

@@ -258,8 +258,10 @@ mod tests {
     #[test]
     fn a_derived_ask_is_sent_only_once_its_version_is_finalized() {
         on_a_core(|shard| async move {
-            let ((node, listener), own) = (other_node(&shard), Rc::clone(&shard));
-            let (control, other) = (network(), Asks::new(own, network(), answer_all));
+            let (node, listener) = other_node(&shard);
+            let own = Rc::clone(&shard);
+            let control = network();
+            let other = Asks::new(own, network(), answer_all);
             control.pass_to_cores(move |connection| {
                 other.serve(connection);
                 std::future::ready(())

@@ -33,7 +33,8 @@ const CONFIGURE_EVERY: Duration = Duration::from_secs(1);
 /// The result must be kept for as long. `session` is how long a lease lasts.
 pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<dyn OtherNodes> {
     spawn(keep_configuring(Rc::clone(shard), Rc::clone(&network))).detach();
-    let (following, calling) = (Rc::clone(shard), Rc::clone(&network));
+    let following = Rc::clone(shard);
+    let calling = Rc::clone(&network);
     spawn(async move {
         loop {
             let source = following.replicas.sources.next_source().await;

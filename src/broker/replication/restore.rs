@@ -29,7 +29,8 @@ pub(super) async fn keep_restoring(
     network: Rc<Network>,
     (number, lane): (u16, Rc<Lane>),
 ) {
-    let (mut reports, mut failed) = (DamageReports::new(number), Vec::new());
+    let mut reports = DamageReports::new(number);
+    let mut failed = Vec::new();
     let can_read =
         async |core, key, range| can_read(&shard.image, &network, core, key, range).await;
     for round in (0..).take_while(|_| !lane.has_stopped()) {

@@ -332,7 +332,8 @@ mod tests {
             },
             batches: vec![Buf::from(vec![4])],
         };
-        let (epoch, end) = (LeaderEpoch(4), Offset(6));
+        let epoch = LeaderEpoch(4);
+        let end = Offset(6);
         let overlaps = [Overlap::Nothing(Offset(7)), Overlap::Until { epoch, end }];
         for content in overlaps.map(Content::Differs).into_iter().chain([
             batches,
@@ -366,7 +367,9 @@ mod tests {
             all_are_in_sync: true,
             held_by_all: Some(Offset(6)),
         };
-        let (from, batches, mut frames) = (Offset(1), Vec::new(), Frames::default());
+        let from = Offset(1);
+        let batches = Vec::new();
+        let mut frames = Frames::default();
         let request = ReplicateRequest {
             key: KEY,
             leader_epoch: LeaderEpoch(5),

@@ -182,7 +182,8 @@ impl Appender {
             line,
         } = judged;
         let appender = Rc::clone(self);
-        let (mut is_next, mut lane_is_free) = (line.is_empty(), lane.line().is_empty());
+        let mut is_next = line.is_empty();
+        let mut lane_is_free = lane.line().is_empty();
         if planted::on("overtake-the-line") {
             (is_next, lane_is_free) = (true, true);
         }
@@ -193,13 +194,15 @@ impl Appender {
                 if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
                     return AppendProgress::Done(pending);
                 }
-                let (place, item) = (lane.line().join(), item.clone());
+                let place = lane.line().join();
+                let item = item.clone();
                 let turn =
                     spawn(async move { appender.append_from_line(&item, &batch, place).await });
                 AppendProgress::InLine(turn.lasting())
             }
             inspected => {
-                let (place, item) = (line.join(), item.clone());
+                let place = line.join();
+                let item = item.clone();
                 let turn = spawn(async move {
                     place.first().await;
                     // Boxed, so that the batches of other topics do not carry its state.
@@ -494,7 +497,9 @@ impl Appender {
         if let Some(refusal) = led.mirror.refusal() {
             return Ok(AppendState::Refused(refusal));
         }
-        let (key, facts, now_ms) = (item.key, &batch.facts, self.producers.now_ms());
+        let key = item.key;
+        let facts = &batch.facts;
+        let now_ms = self.producers.now_ms();
         if (led.conditions.is_on() || matches!(item.origin, AppendOrigin::ClientAt(_)))
             && let Some(refused) = self.unmet_condition(led, item, batch)
         {
@@ -596,7 +601,8 @@ impl Appender {
 
     /// The refusal of a batch whose producer has to send a refused one again first.
     fn follows_refused(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
-        let (key, refused) = (item.key, &self.refused);
+        let key = item.key;
+        let refused = &self.refused;
         let was_refused = self.image.with(|image| {
             let topic = image.topic_by_id(key.topic);
             topic.is_some_and(|topic| refused.includes(topic, key.index, &item.records, expected))
@@ -652,7 +658,8 @@ pub(super) async fn append_here(
     // delays no other partition, and the next request can't overtake it.
     shard.writers.producers.bound();
     let mut scans_left = SCANS_AT_ONCE_MAX;
-    let (mut work, mut bytes) = (LongWork::default(), 0);
+    let mut work = LongWork::default();
+    let mut bytes = 0;
     let mut begun = Vec::with_capacity(items.len());
     for item in items {
         if bytes > STEP_BYTES {

@@ -74,7 +74,8 @@ mod tests {
 
     #[test]
     fn the_wait_of_an_append_is_split_at_its_commit() {
-        let (start, ms) = (streambus_shards::now(), Duration::from_millis);
+        let start = streambus_shards::now();
+        let ms = Duration::from_millis;
         let split = |times: &CommitTimes, from, to, is_replicated| {
             let stages = times.stages((start + ms(from), start + ms(to)), is_replicated);
             assert_eq!(stages.total(), ms(to - from));

@@ -19,7 +19,8 @@ pub(super) fn conditions_at_once(records: &[u8]) -> Option<Box<BatchConditions>>
     if batch.codec() != Ok(Codec::None) || 2 * count > STEP_UNITS {
         return None;
     }
-    let (mut conditions, mut units_left) = (BatchConditions::default(), STEP_UNITS);
+    let mut conditions = BatchConditions::default();
+    let mut units_left = STEP_UNITS;
     for record in batch.records_in(batch.body()).ok()? {
         let headers = record.ok()?.headers;
         units_left = units_left.checked_sub(1 + headers.len())?;
@@ -42,7 +43,8 @@ impl Scan for ConditionPass<'_> {
         let mut work = LongWork::default();
         let payload = payload(&self.0, limits, &mut work).await?;
         let records = self.0.records_in(&payload);
-        let (mut conditions, mut units) = (Box::<BatchConditions>::default(), 0);
+        let mut conditions = Box::<BatchConditions>::default();
+        let mut units = 0;
         for record in records.map_err(|error| unsound(&error))? {
             let headers = record.map_err(|error| unsound(&error))?.headers;
             conditions.see(headers.iter());

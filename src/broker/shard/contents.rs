@@ -67,7 +67,8 @@ impl RecordRules {
 
     /// Whether the header of a compressed batch is trusted.
     pub(super) fn believe(&self, batch: &BatchView<'_>) -> bool {
-        let (base, newest) = (batch.base_timestamp(), batch.max_timestamp());
+        let base = batch.base_timestamp();
+        let newest = batch.max_timestamp();
         let allowed = |timestamps: &RangeInclusive<i64>| {
             newest >= 0
                 && newest >= base

@@ -86,7 +86,8 @@ impl CutTaker {
             compacted: ByLeader::new(),
             others: ByLeader::new(),
         };
-        let (image, mut work) = (&messenger.image, LongWork::default());
+        let image = &messenger.image;
+        let mut work = LongWork::default();
         for topic in topics {
             let is_compacted = image.with(|it| it.topic_settings(topic).cleanup_policy.compact);
             let by_leader = if is_compacted {
@@ -117,7 +118,8 @@ impl CutTaker {
         self.read_groups().await?;
         self.ask_transactions(CutStep::Probe(self.names.clone()))
             .await?;
-        let (number, began) = (rng_u64(), now());
+        let number = rng_u64();
+        let began = now();
         let cut = self.hold_and_read(number).await;
         let released = self.ask_transactions(CutStep::Release(number)).await;
         let held = began.elapsed();
@@ -174,7 +176,8 @@ impl CutTaker {
         let cores: BTreeSet<_> = keys.iter().filter_map(|key| image.leader(*key)).collect();
         let ask = |core| self.ask(core, step.clone());
         let asked: Vec<_> = cores.into_iter().map(ask).collect();
-        let (mut covered, mut offsets) = (BTreeSet::new(), Vec::new());
+        let mut covered = BTreeSet::new();
+        let mut offsets = Vec::new();
         for answer in asked {
             let findings = answer.await;
             covered.extend(findings.covered);
@@ -202,6 +205,7 @@ impl CutTaker {
 }
 
 fn keys_of(topic: &Topic) -> impl Iterator<Item = PartitionKey> + use<> {
-    let (id, count) = (topic.id, topic.partition_count());
+    let id = topic.id;
+    let count = topic.partition_count();
     (0..count).map(move |index| PartitionKey { topic: id, index })
 }

@@ -438,7 +438,8 @@ mod tests {
         let broker_clock = settings(&[("message.timestamp.type", "LogAppendTime")]);
         let zstd = settings(&[("compression.type", "zstd")]);
         let stored_plain = settings(&[("compression.type", "uncompressed")]);
-        let (none, gzip) = (Codec::None, Codec::Gzip);
+        let none = Codec::None;
+        let gzip = Codec::Gzip;
         let table = [
             ("honest", &plain, batch(none, 3, 10), true, none, None),
             (

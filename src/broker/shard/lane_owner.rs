@@ -74,7 +74,8 @@ impl LaneObserver for LaneOwner {
         let Some(mut partition) = hosted.or_else(former) else {
             return Snapshot::default();
         };
-        let (start, end) = (partition.log_start(), partition.log_end());
+        let start = partition.log_start();
+        let end = partition.log_end();
         let aborted = partition
             .aborted_since_snapshot(start, end)
             .copied()

@@ -189,7 +189,9 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let (mut dead, mut handovers, mut moved) = (Vec::new(), Vec::new(), Vec::new());
+        let mut dead = Vec::new();
+        let mut handovers = Vec::new();
+        let mut moved = Vec::new();
         let mut second_logs = Vec::new();
         for OpenedLane {
             number,

@@ -177,7 +177,8 @@ impl PartitionReader {
         until: Offset,
         deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
-        let (mut searched, mut local) = (Offset(0), None);
+        let mut searched = Offset(0);
+        let mut local = None;
         // The disk may free more during its search.
         for _ in 0..2 {
             if let Some((tier, end)) = self.remote(searched) {
@@ -229,7 +230,8 @@ impl PartitionReader {
         from: Offset,
         until: Offset,
     ) -> Result<Vec<AbortedTransaction>, ErrorCode> {
-        let (lane, key) = (&self.lane, self.key);
+        let lane = &self.lane;
+        let key = self.key;
         // The lane determines what it has saved before it first awaits. So no snapshot happens
         // between the two answers, and each transaction is in exactly one of them.
         let newest: Vec<AbortedTransaction> = {

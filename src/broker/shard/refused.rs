@@ -49,7 +49,8 @@ impl RefusedBatches {
         records: &[u8],
         expected: i32,
     ) -> bool {
-        let (refusals, named) = (self.0.borrow(), (topic.id, &topic.name));
+        let refusals = self.0.borrow();
+        let named = (topic.id, &topic.name);
         let span = |batch| refusals.span(named, index, &batch, now().since_start());
         sequence(records)
             .and_then(span)

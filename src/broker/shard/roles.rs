@@ -247,7 +247,9 @@ mod tests {
             topic: TopicId([1; 16]),
             index: 0,
         };
-        let (first, second, other) = (LeaderEpoch(1), LeaderEpoch(2), NodeId(7));
+        let first = LeaderEpoch(1);
+        let second = LeaderEpoch(2);
+        let other = NodeId(7);
         let leader = Some(Role::Leader(first));
         for (before, now, expected) in [
             (None, leader, vec![BecameLeader(key, first)]),

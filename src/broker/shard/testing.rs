@@ -131,7 +131,8 @@ pub(crate) fn created(name: &str, leaders: &[u16]) -> (TopicId, Change) {
 
 /// Lets node 0 lead a partition with three replicas, of which these are in sync.
 pub fn lead(shard: &Rc<Shard>, key: PartitionKey, leader_epoch: i32, in_sync: &[u16]) {
-    let (id, index) = (key.topic, key.index);
+    let id = key.topic;
+    let index = key.index;
     let before = shard.image(|image| image.topic_by_id(id)?.partition(index).cloned());
     let place = PartitionPlace {
         leader_epoch: LeaderEpoch(leader_epoch),

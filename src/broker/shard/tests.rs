@@ -394,7 +394,8 @@ fn a_fetch_that_waits_for_many_partitions_lets_others_run() {
 async fn one_ends_early(_: Rc<Shard>) {
     let mut seeds = mesh_seeds(2).into_iter();
     let mut next = || core_with(seeds.next().unwrap(), Vec::new());
-    let (early, late) = (next(), next());
+    let early = next();
+    let late = next();
     let other = late.core();
     let serving = spawn(Rc::clone(&early).serve_mesh());
     // These are more messages than fit between simulated cores, and the late core does not receive

@@ -161,7 +161,9 @@ impl ValidationPass<'_> {
             .batch
             .records_in(payload)
             .map_err(|error| unsound(&error))?;
-        let (mut faults, mut outcome, mut units) = (Vec::new(), PassOutcome::Valid, 0);
+        let mut faults = Vec::new();
+        let mut outcome = PassOutcome::Valid;
+        let mut units = 0;
         for (index, record) in (0..).zip(records) {
             let record = record.map_err(|error| unsound(&error))?;
             units += 1 + match self.validator.check(&record) {

@@ -93,7 +93,9 @@ pub(super) fn verify_first(
         }
         None => shard.coordinators.verifications.begin_line(key, producer),
     };
-    let (place, shard, mut item) = (line.join(), Rc::clone(shard), item.clone());
+    let place = line.join();
+    let shard = Rc::clone(shard);
+    let mut item = item.clone();
     let turn = spawn(async move {
         place.first().await;
         let pending = match verify_batch(&shard, &item, &facts).await {

@@ -104,7 +104,9 @@ impl Waiters {
         seen: Offset,
         bytes_max: usize,
     ) -> FetchEntry {
-        let (queue, id, fetch) = (self.queue(end), self.id(), Rc::clone(fetch));
+        let queue = self.queue(end);
+        let id = self.id();
+        let fetch = Rc::clone(fetch);
         let wants_any = fetch.missing.get() <= 1 && bytes_max > 0;
         let offset = wants_any.then(|| seen.next());
         if let Some(offset) = offset {

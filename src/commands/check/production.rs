@@ -79,7 +79,8 @@ fn data(config: &Config, space: Option<(u64, u64)>) -> [Rule; 5] {
         .directories()
         .into_iter()
         .find(|dir| Path::new(dir).is_relative());
-    let (dir, reserve) = (relative.unwrap_or_default(), config.storage.min_free_bytes);
+    let dir = relative.unwrap_or_default();
+    let reserve = config.storage.min_free_bytes;
     [
         rule(
             relative.is_some(),
@@ -125,7 +126,8 @@ fn has_loopback_host(address: &str) -> bool {
 }
 
 fn quorum(config: &Config) -> [Rule; 5] {
-    let (address, voters) = (config.cluster.address.as_deref(), config.cluster.voters);
+    let address = config.cluster.address.as_deref();
+    let voters = config.cluster.voters;
     [
         rule(
             address.is_none(),
@@ -235,7 +237,8 @@ fn access(config: &Config) -> Vec<Rule> {
 }
 
 fn monitoring(config: &Config) -> [Rule; 4] {
-    let (admin, level) = (&config.admin, &config.log.level);
+    let admin = &config.admin;
+    let level = &config.log.level;
     let is_verbose = |part: &str| {
         let level = part.rsplit('=').next().unwrap_or(part).trim();
         ["debug", "trace"]

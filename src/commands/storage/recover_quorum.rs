@@ -37,7 +37,8 @@ pub(super) struct RecoverQuorum {
 
 impl RecoverQuorum {
     pub(super) fn run(&self) -> Result<u8, CommandFailure> {
-        let (data_dir, file) = (self.data_dir.as_deref(), self.config.as_deref());
+        let data_dir = self.data_dir.as_deref();
+        let file = self.config.as_deref();
         let directory = Directory::open(data_dir, file, &self.set, self.yes)?;
         let flags = SettingFlags::default().with_settings(&self.set);
         let config = flags.and_then(|flags| flags.load(file));
@@ -66,7 +67,8 @@ impl RecoverQuorum {
     }
 
     fn report(&self, own: NodeId, image: &Image, others: &[SurveyedMember]) -> String {
-        let (node, index) = (own.0, image.index().0);
+        let node = own.0;
+        let index = image.index().0;
         let offline = offline(own, image, others);
         if self.format == Format::Json {
             let others = others.iter().map(|one| {

@@ -39,7 +39,8 @@ pub(super) struct Rejoin {
 
 impl Rejoin {
     pub(super) fn run(&self) -> Result<u8, CommandFailure> {
-        let (data_dir, file) = (self.data_dir.as_deref(), self.config.as_deref());
+        let data_dir = self.data_dir.as_deref();
+        let file = self.config.as_deref();
         let directory = Directory::open(data_dir, file, &self.set, self.yes || self.undo)?;
         if self.undo {
             return self.take_back(&directory);
@@ -70,7 +71,8 @@ impl Rejoin {
             aside = Some(done.map_err(|error| failed(&error.to_string()))?);
         }
         let replicas: usize = image.lane_partitions(own.node).iter().sum();
-        let (node, cluster) = (own.node.0, &own.cluster_id);
+        let node = own.node.0;
+        let cluster = &own.cluster_id;
         let next = aside.as_ref().map_or_else(
             || "nothing was changed; after `streambus storage rejoin --yes`, the node joins as a new member, and its replicas count once they have caught up".to_owned(),
             |aside| format!("the metadata are in {} now; start the node, and it joins again", aside.display()),

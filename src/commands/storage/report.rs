@@ -139,7 +139,8 @@ impl DirectoryReport {
         );
         for lost in &finding.lost {
             let partition = named(&self.topics, lost.key);
-            let (start, last) = (lost.start.0, lost.end.0 - 1);
+            let start = lost.start.0;
+            let last = lost.end.0 - 1;
             // Writing to a string can't fail.
             let _ = write!(text, "\n    lost: {partition} offsets {start} to {last}");
         }

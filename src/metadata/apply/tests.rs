@@ -149,7 +149,8 @@ fn topics_of_the_broker_keep_their_partitions_and_are_compacted() {
         "lose their state",
     );
     // It may be deleted if all replicas of a partition are gone.
-    let (mut lost, node) = (image.clone(), image.nodes().next().unwrap().0);
+    let mut lost = image.clone();
+    let node = image.nodes().next().unwrap().0;
     let broker_epoch = lost.registration(node).unwrap().broker_epoch;
     done(
         &mut lost,

@@ -66,7 +66,8 @@ fn cluster() -> Image {
 fn state(image: &Image) -> (u16, i32, i32, Vec<u16>) {
     let place = image.topic("t").unwrap().partition(0).unwrap();
     let in_sync = place.in_sync.iter().map(|node| node.0).collect();
-    let (epoch, partition_epoch) = (place.leader_epoch.0, place.partition_epoch);
+    let epoch = place.leader_epoch.0;
+    let partition_epoch = place.partition_epoch;
     (place.leader.0, epoch, partition_epoch, in_sync)
 }
 
@@ -205,7 +206,8 @@ fn suspects_leave_the_isr_but_for_the_last_one() {
     let mut image = cluster();
     absorb(&mut image, vec![Change::VersionFinalized { version: 2 }]);
     for (node, in_sync) in [(0, vec![1, 2]), (2, vec![1]), (1, vec![1])] {
-        let (node, raft_id) = (NodeId(node), 0);
+        let node = NodeId(node);
+        let raft_id = 0;
         decide(&mut image, &SuspectNode { node, raft_id }.into());
         assert_eq!((state(&image).0, state(&image).3), (1, in_sync));
         assert_eq!(UncleanElection::of(&image, KEY), None);
@@ -218,7 +220,8 @@ fn reports_of_its_last_start_do_not_bring_a_suspect_back() {
     cluster
         .create(crate::test_cluster::assigned(&[0, 1_000, 2_000]), &[])
         .unwrap();
-    let (node, raft_id) = (NodeId(2), 0);
+    let node = NodeId(2);
+    let raft_id = 0;
     cluster
         .decide(&SuspectNode { node, raft_id }.into())
         .unwrap();
@@ -234,7 +237,9 @@ fn the_epoch_of_an_unclean_election_is_kept_from_version_2_on() {
         for (node, is_fenced) in [(0, true), (1, true), (2, true), (0, false)] {
             fence(&mut image, node, is_fenced);
         }
-        let (id, index, election) = (TOPIC, 0, reassignments::Election::Unclean);
+        let id = TOPIC;
+        let index = 0;
+        let election = reassignments::Election::Unclean;
         decide(
             &mut image,
             &crate::Command::ElectLeader {
@@ -567,7 +572,8 @@ fn clients_find_one_node_at_an_address() {
     };
     let first = register(&image, NodeId(0), whole(0), &at(1, &[2, 3])).unwrap();
     absorb(&mut image, first);
-    let (epoch, same) = (image.index().0, at(3, &[]));
+    let epoch = image.index().0;
+    let same = at(3, &[]);
     assert!(register(&image, NodeId(1), whole(1), &same).is_ok());
     let served = set_fenced(&image, NodeId(0), epoch, false, places::ALL).unwrap();
     absorb(&mut image, served);

@@ -26,7 +26,8 @@ impl Decide for SuspectNode {
             return Ok(Vec::new());
         }
         let changes = places::all(image).filter_map(|(topic, index, place)| {
-            let (id, place) = (topic.id, place.without_lost(self.node, image)?);
+            let id = topic.id;
+            let place = place.without_lost(self.node, image)?;
             Some(Change::PartitionChanged { id, index, place })
         });
         // The session of the last start may still run. Leaders would then add the replicas again,

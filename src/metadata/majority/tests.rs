@@ -51,7 +51,9 @@ fn the_setting_is_refused_where_it_cannot_hold() {
 #[test]
 fn a_topic_that_is_left_with_two_replicas_takes_other_settings() {
     let mut cluster = TestCluster::with_slack();
-    let (id, index, mut place) = (KEY.topic, KEY.index, cluster.place().touched());
+    let id = KEY.topic;
+    let index = KEY.index;
+    let mut place = cluster.place().touched();
     place.replicas.truncate(2);
     place.in_sync.truncate(2);
     cluster.absorb(Change::PartitionChanged { id, index, place });
@@ -97,7 +99,9 @@ fn a_partition_with_too_few_members_needs_them_or_an_unclean_election() {
     cluster.fence(2, true);
     assert!(!cluster.0.is_led(cluster.place()));
     assert!(!cluster.0.can_spare(cluster.place(), NodeId(0)));
-    let (id, index, election) = (KEY.topic, KEY.index, Election::Unclean);
+    let id = KEY.topic;
+    let index = KEY.index;
+    let election = Election::Unclean;
     cluster
         .decide(&Command::ElectLeader {
             id,
@@ -115,8 +119,11 @@ fn a_partition_with_too_few_members_needs_them_or_an_unclean_election() {
 #[test]
 fn a_place_with_slack_keeps_its_golden_bytes() {
     let cluster = TestCluster::with_slack();
-    let (id, index, place) = (KEY.topic, KEY.index, cluster.place().clone());
-    let (partitions, configs) = (vec![place.clone()], ConfigMap::new());
+    let id = KEY.topic;
+    let index = KEY.index;
+    let place = cluster.place().clone();
+    let partitions = vec![place.clone()];
+    let configs = ConfigMap::new();
     let changes = [
         Change::PartitionChanged { id, index, place },
         Change::PartitionsAdded {

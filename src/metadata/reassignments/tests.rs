@@ -172,7 +172,8 @@ fn a_stricter_leader_or_an_older_node_makes_a_reassignment_wait() {
     assert_eq!(unneeded(&image, 3), []);
     install(&mut image, 1..2, 1);
     assert_eq!(unneeded(&image, 2), []);
-    let (node, is_fenced) = (NodeId(1), true);
+    let node = NodeId(1);
+    let is_fenced = true;
     absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
     assert_eq!(unneeded(&image, 2), [NodeId(2)]);
 }
@@ -329,7 +330,8 @@ fn an_unclean_election_prefers_the_front_of_the_isr() {
     // Node 1 is at the back, as after a start with a torn tail.
     let mut image = cluster("t", &[0, 1, 2]);
     in_sync(&mut image, &[0, 2, 1]);
-    let (node, is_fenced) = (NodeId(0), true);
+    let node = NodeId(0);
+    let is_fenced = true;
     absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
     let place = find(&image, TOPIC, 0).unwrap();
     assert_eq!(any_leader(&image, place), Some(NodeId(2)));
@@ -346,7 +348,8 @@ fn maintenance_chooses_among_replicas_that_may_all_lack_records() {
     ] {
         let mut image = cluster("t", &[0, 1, 2]);
         in_sync(&mut image, set);
-        let (node, is_fenced) = (NodeId(0), true);
+        let node = NodeId(0);
+        let is_fenced = true;
         absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
         for node in resting {
             let scope = crate::ConfigScope::Node(NodeId(*node));

@@ -122,7 +122,8 @@ mod tests {
         const BYTES: &'static [u8] = b"\x8c\x00\x1d\x00\x00\x00\x02\x04\x05\x03t\xff\xff\xff\xff\xff\xff\xffUser:a\xff\xff*\xff\xff\xff\xff\xff\xff\xff\x01";
 
         fn sample() -> Self {
-            let (key, record) = (acl(), Some(AclExists));
+            let key = acl();
+            let record = Some(AclExists);
             Edit { key, record }
         }
     }

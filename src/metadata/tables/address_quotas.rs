@@ -44,7 +44,8 @@ impl Decide for AlterAddressQuota {
     const MAY_REPEAT: bool = false;
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
-        let (table, address) = (image.table::<AddressQuota>(), self.address.clone());
+        let table = image.table::<AddressQuota>();
+        let address = self.address.clone();
         match (table.contains_key(&address), self.quota) {
             (false, None) => Ok(Vec::new()),
             (true, None) => Ok(vec![Change::remove::<AddressQuota>(address)]),

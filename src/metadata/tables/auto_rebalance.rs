@@ -87,7 +87,8 @@ mod tests {
                 is_due: true,
                 moving: NoteRebalance::sample().moving,
             };
-            let (key, record) = ((), Some(record));
+            let key = ();
+            let record = Some(record);
             Edit { key, record }
         }
     }

@@ -168,7 +168,9 @@ impl Decide for ReportLogs {
 impl LogReport {
     fn change(&self, image: &Image) -> Option<Change> {
         let (awaited, place) = AwaitedLogs::of(image, self.key)?;
-        let (log, id, index) = (self.log, self.key.topic, self.key.index);
+        let log = self.log;
+        let id = self.key.topic;
+        let index = self.key.index;
         let is_news = awaited.leader_epoch == self.leader_epoch
             && image.registration(log.node)?.broker_epoch == log.broker_epoch
             && place.lane_on(log.node).is_some()
@@ -304,10 +306,13 @@ mod tests {
         cluster.create(auto(1), &[]).unwrap();
         cluster.reassign(&[1]).unwrap();
         cluster.fence(0, true);
-        let (node, topics) = (NodeId(0), vec![ID]);
+        let node = NodeId(0);
+        let topics = vec![ID];
         cluster.decide(&LoseCache { node, topics }.into()).unwrap();
         while let Some((lane, record)) = cluster.0.core_move(KEY, node) {
-            let (lane, since, step) = ((KEY, node, lane), record.since, crate::MoveStep::Forward);
+            let lane = (KEY, node, lane);
+            let since = record.since;
+            let step = crate::MoveStep::Forward;
             let advance = crate::commands::AdvanceCoreMove { lane, since, step };
             cluster.decide(&advance.into()).unwrap();
         }

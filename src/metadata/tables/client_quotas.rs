@@ -125,7 +125,8 @@ mod tests {
 
         fn sample() -> Self {
             let AlterClientQuota { entity, set, .. } = AlterClientQuota::sample();
-            let (key, record) = (entity, Some(set));
+            let key = entity;
+            let record = Some(set);
             Edit { key, record }
         }
     }

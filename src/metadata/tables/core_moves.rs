@@ -149,7 +149,8 @@ impl AdvanceCoreMove {
         let ended = give_up(image, key, node, &mut place);
         let marked = switch(image, self.lane, &mut place);
         poll.leader_epoch = place.leader_epoch.0;
-        let (id, index) = (key.topic, key.index);
+        let id = key.topic;
+        let index = key.index;
         let placed = [Change::PartitionChanged { id, index, place }];
         let changes = placed.into_iter().chain(ended);
         Some(changes.chain([marked, Change::put(key, poll)]).collect())
@@ -195,7 +196,8 @@ impl Decide for AdvanceCoreMove {
                 edits.push(Change::remove::<CoreMove>(self.lane));
             }
         }
-        let (id, index) = (key.topic, key.index);
+        let id = key.topic;
+        let index = key.index;
         edits.insert(0, Change::PartitionChanged { id, index, place });
         Ok(edits)
     }
@@ -268,7 +270,9 @@ pub(crate) fn redirect<'a>(
         }
     }
     if !edits.is_empty() {
-        let (id, index, place) = (key.topic, key.index, next);
+        let id = key.topic;
+        let index = key.index;
+        let place = next;
         changes.splice(replaced, [Change::PartitionChanged { id, index, place }]);
         changes.extend(edits);
     }
@@ -307,7 +311,8 @@ pub(crate) fn end_with_replicas(image: &Image, changes: &mut Vec<Change>) {
         let Change::PartitionChanged { id, index, place } = change else {
             continue;
         };
-        let (topic, index) = (*id, *index);
+        let topic = *id;
+        let index = *index;
         let known = image
             .table::<CoreMove>()
             .range(of_partition(PartitionKey { topic, index }));

@@ -61,7 +61,9 @@ impl Decide for ReportDamage {
         let mut changes = Vec::new();
         if !place.is_complete_on(node) && !place.in_sync.is_empty() {
             // The leader must forget what the replica had before its cut.
-            let (id, index, place) = (key.topic, key.index, place.led_by(place.leader));
+            let id = key.topic;
+            let index = key.index;
+            let place = place.led_by(place.leader);
             changes.push(Change::PartitionChanged { id, index, place });
         }
         changes.push(Change::remove::<DamagedReplica>(self.replica));
@@ -74,7 +76,8 @@ pub(crate) fn end_with_replicas(image: &Image, changes: &mut Vec<Change>) {
     let mut ended = Vec::new();
     for change in changes.iter() {
         if let Change::PartitionChanged { id, index, place } = change {
-            let (topic, index) = (*id, *index);
+            let topic = *id;
+            let index = *index;
             let [first, last] = [0, u16::MAX].map(|it| (PartitionKey { topic, index }, NodeId(it)));
             let known = image.table::<DamagedReplica>().range(first..=last);
             let known = known.map(|(replica, _)| *replica);
@@ -99,7 +102,8 @@ mod tests {
         const BYTES: &'static [u8] = b"\xc9\x00\x1f\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x00\x00\x00\x00\x02\x00\x01\x07\x00\x00\x00\x00\x00\x00\x00";
 
         fn sample() -> Self {
-            let (key, record) = ((KEY, NodeId(2)), Some(RECORD));
+            let key = (KEY, NodeId(2));
+            let record = Some(RECORD);
             Edit { key, record }
         }
     }
@@ -108,7 +112,8 @@ mod tests {
         const BYTES: &'static [u8] = b"f\x00\x1f\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x00\x00\x00\x00\x02\x00\x01\x07\x00\x00\x00\x00\x00\x00\x00";
 
         fn sample() -> Self {
-            let (replica, ends) = ((KEY, NodeId(2)), Some(RECORD));
+            let replica = (KEY, NodeId(2));
+            let ends = Some(RECORD);
             ReportDamage { replica, ends }
         }
     }
@@ -138,10 +143,8 @@ mod tests {
         );
         cluster.catch_up();
         assert!(!cluster.place().is_complete_on(NodeId(0)));
-        let (epoch, record) = (
-            cluster.place().leader_epoch,
-            cluster.0.damage(KEY, NodeId(0)),
-        );
+        let epoch = cluster.place().leader_epoch;
+        let record = cluster.0.damage(KEY, NodeId(0));
         report(&mut cluster, record);
         assert!(cluster.place().leader_epoch > epoch);
         cluster.catch_up();

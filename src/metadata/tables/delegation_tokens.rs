@@ -123,7 +123,8 @@ impl Decide for CreateToken {
                 2
             }
         };
-        let (mut live, mut expired) = ([0; 3], [const { Vec::new() }; 3]);
+        let mut live = [0; 3];
+        let mut expired = [const { Vec::new() }; 3];
         for (id, token) in image.table::<DelegationToken>() {
             if token.has_expired(new.issued_ms) {
                 expired[scope_of(token)].push(id);

@@ -153,7 +153,8 @@ pub(crate) fn follow_changes(image: &Image, changes: Vec<Change>) -> Vec<Change>
 
 fn caused_edits(image: &Image, change: &Change) -> Vec<Change> {
     if let Change::PartitionChanged { id, index, place } = change {
-        let (topic, index) = (*id, *index);
+        let topic = *id;
+        let index = *index;
         return follow_place(image, PartitionKey { topic, index }, place);
     }
     if let Change::NodeRemoved { node } = change {

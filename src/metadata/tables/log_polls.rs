@@ -84,7 +84,8 @@ impl LogPoll {
 
     /// The poll of a partition that still has no leader, and its place.
     pub fn of(image: &Image, key: PartitionKey) -> Option<(&LogPoll, &PartitionPlace)> {
-        let (poll, place) = (image.table::<Self>().get(&key)?, image.place(key)?);
+        let poll = image.table::<Self>().get(&key)?;
+        let place = image.place(key)?;
         let is_current = poll.leader_epoch == place.leader_epoch.0 && !image.is_led(place);
         (poll.winner.is_none() && is_current).then_some((poll, place))
     }
@@ -197,7 +198,9 @@ pub(crate) fn elect(
     };
     if image.lacks_members(place) {
         // No member in service is known to have all committed records.
-        let (id, index, place) = (key.topic, key.index, place.offline(leader));
+        let id = key.topic;
+        let index = key.index;
+        let place = place.offline(leader);
         let poll = Change::put(key, LogPoll::new(&place));
         return Some(vec![Change::PartitionChanged { id, index, place }, poll]);
     }
@@ -216,7 +219,9 @@ fn open_poll(image: &Image, key: PartitionKey, place: &PartitionPlace) -> Vec<Ch
 }
 
 fn led_by(key: PartitionKey, place: &PartitionPlace, leader: NodeId) -> Change {
-    let (id, index, place) = (key.topic, key.index, place.led_by(leader));
+    let id = key.topic;
+    let index = key.index;
+    let place = place.led_by(leader);
     Change::PartitionChanged { id, index, place }
 }
 

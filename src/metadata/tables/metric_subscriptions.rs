@@ -55,7 +55,8 @@ impl Decide for AlterSubscription {
                 setting.check(name, number).map_err(invalid)?;
             }
         }
-        let (table, none) = (image.table::<MetricSubscription>(), ConfigMap::new());
+        let table = image.table::<MetricSubscription>();
+        let none = ConfigMap::new();
         let before = table.get(&self.name).map(|it| &it.configs);
         let rules = Rules {
             noun: "client metrics",

@@ -88,7 +88,8 @@ impl Decide for AlterMirrorLink {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         self.check()?;
-        let (name, links) = (&self.name, image.table::<MirrorLink>());
+        let name = &self.name;
+        let links = image.table::<MirrorLink>();
         let before = links.get(name);
         let is_needed = self.options.is_none() || self.expected_revision > Some(0);
         if before.is_none() && is_needed {

@@ -127,7 +127,8 @@ impl Decide for PrepareRewind {
         let Some(topic) = image.topic_by_id(self.id) else {
             return Err(Refusal::new(ErrorCode::UnknownTopicId, "no such topic"));
         };
-        let (name, state) = (&topic.name, MirrorTopic::state_of(image, self.id));
+        let name = &topic.name;
+        let state = MirrorTopic::state_of(image, self.id);
         // A failover stops the topic before it reads the cut, so a late floor is ignored.
         if self.is_floor && state != MirrorState::Mirroring {
             return Ok(Vec::new());
@@ -240,7 +241,8 @@ mod tests {
     #[test]
     fn a_switch_rewinds_as_planned_and_never_below_the_floor() {
         let prepare = |cluster: &mut TestCluster, is_floor, offset| {
-            let (id, offsets) = (ID, vec![offset]);
+            let id = ID;
+            let offsets = vec![offset];
             let command = PrepareRewind {
                 id,
                 is_floor,

@@ -210,9 +210,11 @@ impl Decide for SettleMirror {
         let (Some(record), Some(topic)) = (record, image.topic_by_id(id)) else {
             return Ok(Vec::new());
         };
-        let (mut changes, mut last) = (Vec::new(), -1);
+        let mut changes = Vec::new();
+        let mut last = -1;
         for one in &self.partitions {
-            let (index, place) = (one.index, topic.partition(one.index));
+            let index = one.index;
+            let place = topic.partition(one.index);
             if index <= last || place.is_none_or(|place| place.leader_epoch != one.leader_epoch) {
                 continue;
             }

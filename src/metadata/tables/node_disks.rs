@@ -196,7 +196,8 @@ impl Decide for ReportDisks {
     const MAY_REPEAT: bool = true;
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
-        let (node, mut disks) = (self.node, self.disks.clone());
+        let node = self.node;
+        let mut disks = self.disks.clone();
         if !disks.is_valid() {
             let message = format!("node {} has more than {DISKS_MAX} disks or lanes", node.0);
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
@@ -220,7 +221,8 @@ impl Decide for ReportDisks {
         }
         let mut changes = vec![Change::put(node, disks.clone())];
         for (topic, index, place) in places::all(image) {
-            let (topic, has_failed) = (topic.id, |lane| disks.has_failed(lane));
+            let topic = topic.id;
+            let has_failed = |lane| disks.has_failed(lane);
             let key = PartitionKey { topic, index };
             changes.extend(without_failed(image, (key, place), node, has_failed));
         }
@@ -248,7 +250,8 @@ fn without_failed(
             let place = next.get_or_insert_with(|| place.touched());
             core_moves::give_up(image, key, node, place)
         });
-    let (id, index) = (key.topic, key.index);
+    let id = key.topic;
+    let index = key.index;
     let changed = next.map(|place| Change::PartitionChanged { id, index, place });
     changed.into_iter().chain(ended.flatten()).collect()
 }

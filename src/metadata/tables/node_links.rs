@@ -73,7 +73,8 @@ impl Decide for ReportLinks {
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let is_other = |node: &NodeId| *node != self.node && image.registration(*node).is_some();
         let unreached: BTreeSet<NodeId> = self.unreached.iter().copied().filter(is_other).collect();
-        let (before, mut changes) = (image.table::<NodeLinks>(), Vec::new());
+        let before = image.table::<NodeLinks>();
+        let mut changes = Vec::new();
         let mut all: BTreeMap<NodeId, Vec<NodeId>> = { before.iter() }
             .map(|(node, links)| (*node, links.unreached.clone()))
             .collect();

@@ -70,7 +70,8 @@ mod tests {
         const BYTES: &'static [u8] = b"\xb4\0\x11\0\0\x000123456789abcdef\x01";
 
         fn sample() -> Self {
-            let (key, record) = (ClaimRegistryTopic::sample().id, Some(RegistryTopic));
+            let key = ClaimRegistryTopic::sample().id;
+            let record = Some(RegistryTopic);
             Edit { key, record }
         }
     }

@@ -258,7 +258,8 @@ impl Tenant {
         };
         let rule = format!("1 to {NAME_BYTES_MAX} bytes, and no control character");
         let sizes = self.metadata.iter().map(|(key, to)| key.len() + to.len());
-        let (entries, bytes) = (self.metadata.len(), sizes.sum::<usize>());
+        let entries = self.metadata.len();
+        let bytes = sizes.sum::<usize>();
         Err(if !is_name(&self.name) {
             format!("a tenant's name must have {rule}")
         } else if self.admins.len() > ADMINS_MAX || !self.admins.iter().all(is_name) {

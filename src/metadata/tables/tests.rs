@@ -143,7 +143,8 @@ fn encoded(changes: &[Change]) -> Vec<u8> {
 
 #[test]
 fn version_1_has_no_record_and_no_derived_command() {
-    let (mut image, command) = (image_of(1), Command::from(WriteNote::sample()));
+    let mut image = image_of(1);
+    let command = Command::from(WriteNote::sample());
     let put = Change::put((ID, 0), note("early"));
     let by_an_older_command = crate::versions::written(&image, vec![put.clone()]);
     for refusal in [
@@ -208,7 +209,8 @@ fn settings_of_groups_have_the_form_of_the_cluster_version() {
     let mut image = image_of(1);
     for (version, expected, other) in [(1, 9, FIRST_TABLE_TYPE), (2, FIRST_TABLE_TYPE, 9)] {
         decide(&mut image, &Command::FinalizeVersion { version }).unwrap();
-        let (before, group) = (image.clone(), format!("group {version}"));
+        let before = image.clone();
+        let group = format!("group {version}");
         for (name, value) in [
             ("gone", Some("50000")),
             ("gone", None),
@@ -260,7 +262,8 @@ fn a_large_table_comes_in_pieces_and_an_index_follows_its_difference() {
     absorb(&mut image, all.collect());
     let largest = snapshot::pieces(&image).map(|piece| piece.len()).max();
     assert!(largest < Some(65 << 10), "{largest:?}");
-    let (mut behind, mut hashes) = (image.clone(), BTreeSet::from([image.hash()]));
+    let mut behind = image.clone();
+    let mut hashes = BTreeSet::from([image.hash()]);
     let mut index = behind.table::<Note>().clone();
     for change in [
         Change::remove::<Note>((ID, 7)),

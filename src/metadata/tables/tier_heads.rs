@@ -168,7 +168,8 @@ impl Decide for ChangeTierHeads {
     const MAY_REPEAT: bool = true;
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
-        let (mut heads, mut others) = (BTreeMap::new(), BTreeMap::new());
+        let mut heads = BTreeMap::new();
+        let mut others = BTreeMap::new();
         let mut leaving = BTreeSet::new();
         for &HeadRequest {
             key,

@@ -138,7 +138,8 @@ mod tests {
 
         fn sample() -> Self {
             let credentials = AlterUser::sample().set;
-            let (key, record) = ("a".to_owned(), Some(User { credentials }));
+            let key = "a".to_owned();
+            let record = Some(User { credentials });
             Edit { key, record }
         }
     }
@@ -148,7 +149,8 @@ mod tests {
             b"\x8e\x00\x0e\x00\x00\x00decoy\x01\xfa\xff\xff\xff\x05\x00\x00\x00";
 
         fn sample() -> Self {
-            let (key, record) = ((), Some(AlterUser::sample().decoy_key));
+            let key = ();
+            let record = Some(AlterUser::sample().decoy_key);
             Edit { key, record }
         }
     }

@@ -77,7 +77,8 @@ fn any_acl_for_anybody_covers_a_resource_until_the_last_one_goes() {
         ("allow a read topic+ *", false),
         ("allow a read *+ *", false),
     ] {
-        let (mut all, one) = (index(words), acl(words));
+        let mut all = index(words);
+        let one = acl(words);
         let twin = Acl {
             principal: "Group:c".to_owned(),
             ..one.clone()
@@ -122,7 +123,8 @@ fn the_index_decides_as_the_list_does_after_any_changes() {
                 .wrapping_add(1);
             words[usize::try_from(state >> 40).unwrap() % words.len()]
         };
-        let (mut index, mut all) = (AclIndex::default(), BTreeSet::new());
+        let mut index = AclIndex::default();
+        let mut all = BTreeSet::new();
         for _ in 0..300 {
             let words = [
                 pick(&["allow", "allow", "allow", "deny"]),

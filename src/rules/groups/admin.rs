@@ -112,10 +112,8 @@ impl Groups {
     }
 
     pub(crate) fn listing(&self, request: &ListGroupsRequest<'_>, after: Option<&str>) -> Listing {
-        let (states, types) = (
-            wanted(&request.states_filter),
-            wanted(&request.types_filter),
-        );
+        let states = wanted(&request.states_filter);
+        let types = wanted(&request.types_filter);
         let named = |names: &[String], name: &str| {
             names.is_empty() || names.iter().any(|wanted| wanted.eq_ignore_ascii_case(name))
         };

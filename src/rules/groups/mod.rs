@@ -137,7 +137,8 @@ impl Entry {
     fn count_bytes(&mut self, total: &mut MemoryShare) {
         // The id is also in the map of groups and in an alarm, but those share it.
         let fixed = size_of::<Entry>() + self.id.len();
-        let (offsets, members) = (self.offsets.bytes(), self.group.bytes());
+        let offsets = self.offsets.bytes();
+        let members = self.group.bytes();
         debug_assert!(offsets == 0 || !self.offsets.is_empty(), "{self:?}");
         debug_assert!(members == 0 || !self.group.is_unused(), "{self:?}");
         let bytes = fixed + offsets + members + self.group.topology_bytes();

@@ -61,7 +61,8 @@ fn epochs_show_what_the_source_has_lost() {
         (-1, -1, Ok(PullStep::Locate)),
     ] {
         let mut pull = located(10, Some(3));
-        let (current, last) = (LeaderEpoch(5), LeaderEpoch(3));
+        let current = LeaderEpoch(5);
+        let last = LeaderEpoch(3);
         assert_eq!(pull.step(), PullStep::Compare { current, last });
         let outcome = pull.compared(LeaderEpoch(epoch), Offset(end));
         assert_eq!(outcome.map(|()| pull.step()), expected, "{epoch} {end}");
@@ -145,7 +146,8 @@ fn a_first_batch_may_begin_before_the_start() {
 
 #[test]
 fn known_batches_and_a_cut_one_are_left_out() {
-    let (known, new) = (batches(&[(8, 2, 3)]), batches(&[(10, 2, 3), (15, 1, 4)]));
+    let known = batches(&[(8, 2, 3)]);
+    let new = batches(&[(10, 2, 3), (15, 1, 4)]);
     let records = [&known[..], &new, &batches(&[(16, 3, 4)])[..70]].concat();
     let mut pull = fetching();
     let taken = pull.fetched(&records, Offset(19), 0).unwrap();
@@ -242,7 +244,8 @@ fn any_bytes_from_a_source_never_move_the_mirror_back() {
 
 #[test]
 fn an_empty_mirror_that_is_overtaken_stops() {
-    let (mut running, mut restarted) = (located(0, None), located(0, None));
+    let mut running = located(0, None);
+    let mut restarted = located(0, None);
     running.bounded(Offset(0), Offset(0)).unwrap();
     restarted.begin_at_zero();
     for mut pull in [running, restarted] {

@@ -185,7 +185,8 @@ mod tests {
         producer: Option<i64>,
         (mode, is_for_all): (ConditionMode, bool),
     ) -> Result<(), ConditionRefusal> {
-        let (mut partition, mut conditions) = (empty(), BatchConditions::default());
+        let mut partition = empty();
+        let mut conditions = BatchConditions::default();
         for offset in 0..2 {
             partition.appended(&idempotent(offset + 1, 0, 0), Offset(offset), 0);
         }

@@ -266,7 +266,8 @@ mod tests {
         ] {
             let mut history = [(LeaderEpoch(2), Offset(20))];
             doubt_first_epoch(&mut history, Offset(10), committed.map(Offset));
-            let (epoch, end) = (LeaderEpoch(epoch), Offset(end));
+            let epoch = LeaderEpoch(epoch);
+            let end = Offset(end);
             let tail = LogTail {
                 end,
                 epoch: Some(epoch),

@@ -268,8 +268,10 @@ mod tests {
 
     #[test]
     fn former_members_stand_in_if_all_answer_and_enough_are_whole() {
-        let (whole, later) = (log((3, 90), Some(10), None), log((4, 90), Some(10), None));
-        let (emptied, repaired) = (log((-1, 0), Some(0), None), log((3, 90), None, None));
+        let whole = log((3, 90), Some(10), None);
+        let later = log((4, 90), Some(10), None);
+        let emptied = log((-1, 0), Some(0), None);
+        let repaired = log((3, 90), None, None);
         // Each row: the logs of two replicas that are no members, the epoch of the last renewal
         // without them, and how many stand in.
         for (logs, stale_before, expected) in [

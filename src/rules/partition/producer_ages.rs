@@ -170,7 +170,8 @@ mod tests {
         // evicted first, in any partition, although `ProducerAges` saw only each producer's first
         // batch.
         let each = ProducerAges::<u8>::EACH_BYTES;
-        let (mut ages, mut seen) = (ProducerAges::new(3 * each), LastAppends::new());
+        let mut ages = ProducerAges::new(3 * each);
+        let mut seen = LastAppends::new();
         for (partition, id, at) in [(0, 1, 10), (1, 2, 20), (0, 3, 30)] {
             ages.entered(partition, ProducerId(id), at);
             seen.insert((partition, id), at);
@@ -189,7 +190,8 @@ mod tests {
     fn a_partition_that_leaves_makes_room() {
         // The producers of partition 1 are the newer ones, so their turn would come last.
         let each = ProducerAges::<u8>::EACH_BYTES;
-        let (mut ages, mut seen) = (ProducerAges::new(3 * each), LastAppends::new());
+        let mut ages = ProducerAges::new(3 * each);
+        let mut seen = LastAppends::new();
         ages.entered(0, ProducerId(0), 10);
         seen.insert((0, 0), 10);
         for round in 0..5 {
@@ -206,7 +208,8 @@ mod tests {
     #[test]
     fn idle_producers_expire() {
         // Proves the lifetime: by the last append, not the first, and without counting as evicted.
-        let (mut ages, mut seen) = (ProducerAges::new(usize::MAX), LastAppends::new());
+        let mut ages = ProducerAges::new(usize::MAX);
+        let mut seen = LastAppends::new();
         for id in 0..1_000 {
             ages.entered(7, ProducerId(id), 100);
             seen.insert((7, id), if id % 2 == 0 { 100 } else { 200 });

@@ -95,7 +95,8 @@ impl Refusals {
             topic: self.lasting(topic),
             index,
         };
-        let (known, mut highest) = (self.by_key.get_mut(&key), batch.base_sequence);
+        let known = self.by_key.get_mut(&key);
+        let mut highest = batch.base_sequence;
         if let Some(known) = known.filter(|known| known.is_awaited(now)) {
             if batch.producer_epoch == known.epoch {
                 highest = highest.max(known.highest);

@@ -210,10 +210,8 @@ impl<N: Copy + Ord> Replicas<N> {
         if !self.is_slack_due(in_sync_min) {
             return None;
         }
-        let (goal, committed) = (
-            self.slack_goal(in_sync_min),
-            high_watermark.max(self.epoch_start),
-        );
+        let goal = self.slack_goal(in_sync_min);
+        let committed = high_watermark.max(self.epoch_start);
         let in_sync = self.in_sync.iter();
         let ends: Vec<_> = in_sync.map(|node| self.end_of(*node, own_end)).collect();
         self.awaits_answer = self.slack.ask(goal, ends.into_iter(), committed);
@@ -365,10 +363,8 @@ impl<N: Copy + Ord> Replicas<N> {
         }
         if self.has_slack() && self.in_sync.len() >= in_sync_min {
             let asked = self.asked.iter().filter(|it| !self.in_sync.contains(it));
-            let (goal, counted) = (
-                self.slack_goal(in_sync_min),
-                self.in_sync.iter().chain(asked).copied(),
-            );
+            let goal = self.slack_goal(in_sync_min);
+            let counted = self.in_sync.iter().chain(asked).copied();
             let end_of = |node| self.end_of(node, own_end);
             return Some(self.slack.committed(goal, &counted, end_of)?.min(own_end));
         }

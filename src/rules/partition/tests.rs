@@ -286,7 +286,8 @@ fn a_later_batch_does_not_begin_a_transaction() {
         partition.admit_verified(batch, BYTES_MAX, verified)
     };
     let mut partition = empty();
-    let (first, later) = (transactional(1, 0, 0), transactional(1, 0, 1));
+    let first = transactional(1, 0, 0);
+    let later = transactional(1, 0, 1);
     let early = Admission::OutOfOrderSequence { expected: 0 };
     assert_eq!(verify(&partition, &later, true), early);
     assert_eq!(verify(&partition, &later, false), at(0), "it may go on");
@@ -435,9 +436,11 @@ fn a_refused_batch_fences_nobody() {
 
 #[test]
 fn a_sequence_of_an_ended_transaction_is_no_plain_retry() {
-    let (mut partition, first) = (empty(), transactional(1, 0, 0));
+    let mut partition = empty();
+    let first = transactional(1, 0, 0);
     append_verified(&mut partition, &first);
-    let (base_offset, end_offset) = (Offset(0), Offset(1));
+    let base_offset = Offset(0);
+    let end_offset = Offset(1);
     assert!(matches!(
         append(&mut partition, &first),
         Admission::Duplicate { .. }

@@ -89,8 +89,10 @@ fn greedy(core: usize, batch: u64) -> Sender {
 /// What each sender gets through in a second, on twelve cores, from second 10 to second 70. The
 /// home answers until `home_ends_ms`.
 fn rates(senders: &[Sender], home_ends_ms: u64) -> Vec<u64> {
-    let (mut ledger, mut budgets) = (Ledger::default(), vec![budget(LIMIT); 12]);
-    let (mut next, mut sent) = (vec![ms(0); senders.len()], vec![0; senders.len()]);
+    let mut ledger = Ledger::default();
+    let mut budgets = vec![budget(LIMIT); 12];
+    let mut next = vec![ms(0); senders.len()];
+    let mut sent = vec![0; senders.len()];
     for at_ms in 0..70_000 {
         let now = ms(at_ms);
         for (nth, one) in senders.iter().enumerate() {

@@ -53,7 +53,8 @@ impl Tallies {
 
 impl<'a> Draft<'a> {
     pub(super) fn new(layout: &'a ClusterLayout, steps_max: usize) -> Draft<'a> {
-        let (nodes, partitions) = (&layout.nodes, &layout.partitions);
+        let nodes = &layout.nodes;
+        let partitions = &layout.partitions;
         let mut first_in_rack = BTreeMap::new();
         let racks = nodes.iter().enumerate().map(|(at, node)| match &node.rack {
             Some(rack) => *first_in_rack.entry(rack).or_insert(at),

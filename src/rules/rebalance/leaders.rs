@@ -121,7 +121,8 @@ impl Draft<'_> {
                 }
             }
         }
-        let (mut chain, mut to) = (Vec::new(), best.1);
+        let mut chain = Vec::new();
+        let mut to = best.1;
         while to != start {
             chain.push((reached_from[&to], to));
             to = reached_from[&to];
@@ -132,7 +133,8 @@ impl Draft<'_> {
     fn hand_over(&mut self, level: Level, from: Site, to: Site, handovers: &mut Handovers) {
         let queue = handovers.entry(from).or_default().entry(to).or_default();
         let best = take_best(queue, |partition| {
-            let (replicas, rank) = (self.replicas(partition), self.rank_on(partition, to.node)?);
+            let replicas = self.replicas(partition);
+            let rank = self.rank_on(partition, to.node)?;
             let of_topic = |node| self.topic_load(partition, node).leaders;
             let of_core = |rank: usize| self.core_load(replicas[rank]).leaders;
             let stays = replicas[0] == self.layout.partitions[partition].replicas[0];

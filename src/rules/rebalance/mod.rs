@@ -191,14 +191,12 @@ impl ClusterLayout {
     /// # Errors
     /// [`TooFewNodes`].
     pub fn drained(&self, node: usize, disk: usize) -> Result<Vec<PlannedMove>, TooFewNodes> {
-        let (mut draft, drained) = (
-            Draft::new(self, usize::MAX),
-            Site {
-                node,
-                core: 0,
-                disk,
-            },
-        );
+        let mut draft = Draft::new(self, usize::MAX);
+        let drained = Site {
+            node,
+            core: 0,
+            disk,
+        };
         let mut own: Vec<_> = self.partitions.iter().enumerate().collect();
         own.retain(|(_, it)| it.replicas.iter().any(|site| site.shares_disk(drained)));
         // Small ones still find a gap at the end.

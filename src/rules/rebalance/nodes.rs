@@ -84,10 +84,8 @@ impl Draft<'_> {
             .find(|site| self.stays_even(partition, *site))?;
         let of_topic = |node| self.topic_load(partition, node).replicas;
         let leads_more = surplus(self.node_load(from).leaders, self.node_load(to).leaders) > 1;
-        let (held, factor) = (
-            self.topic_load(partition, to),
-            self.replicas(partition).len(),
-        );
+        let held = self.topic_load(partition, to);
+        let factor = self.replicas(partition).len();
         let wants_leader = leads_more && held.leaders * factor <= held.replicas;
         // A replica that is copied anyway costs nothing more. Then come the spread of the topic,
         // and what saves later steps.

@@ -88,7 +88,8 @@ fn a_rebalance_evens_out_replicas_and_leaders() {
 fn cores_are_evened_out_if_replicas_may_change_them() {
     let mut before = layout("-", 4, &[&[0_usize][..]; 8]);
     let moves = before.rebalanced(usize::MAX);
-    let (replicas, leaders) = (2, 2);
+    let replicas = 2;
+    let leaders = 2;
     assert_eq!(
         before.after(&moves).loads(),
         [[Load { replicas, leaders }; 4]]
@@ -232,7 +233,8 @@ fn no_more_is_copied_than_even_nodes_need() {
         let mut held = of_nodes(&before, |load| load.replicas);
         held.sort_unstable_by_key(|count| std::cmp::Reverse(*count));
         // The fullest nodes keep the remainder.
-        let (all, nodes) = (held.iter().sum::<usize>(), held.len());
+        let all = held.iter().sum::<usize>();
+        let nodes = held.len();
         let share = |at: usize| all / nodes + usize::from(at < all % nodes);
         let fewest = (0..nodes).map(|at| held[at].saturating_sub(share(at)));
         let moves = before.rebalanced(usize::MAX);
@@ -292,7 +294,8 @@ fn a_second_rebalance_moves_nothing() {
 fn is_allowed(layout: &ClusterLayout, PlannedMove { partition, to }: &PlannedMove) -> bool {
     let before = &layout.partitions[*partition];
     let nodes = |sites: &[Site]| sites.iter().map(|it| it.node).collect::<BTreeSet<_>>();
-    let (old, new) = (nodes(&before.replicas), nodes(to));
+    let old = nodes(&before.replicas);
+    let new = nodes(to);
     let is_open = |site: &Site| layout.nodes[site.node].is_open;
     let mut added = to.iter().filter(|site| !before.replicas.contains(site));
     let mut removed = before.replicas.iter().filter(|site| !to.contains(site));

@@ -76,7 +76,10 @@ impl Weights {
             weights.count(partition, &partition.replicas, u64::saturating_add);
         }
         weights.peak_bytes.clone_from(&weights.bytes);
-        let (mut used, mut room, mut traffic, mut cores) = (0_u64, 0_u64, 0_u64, 0);
+        let mut used = 0_u64;
+        let mut room = 0_u64;
+        let mut traffic = 0_u64;
+        let mut cores = 0;
         for (at, node) in layout.nodes.iter().enumerate().filter(|(_, it)| it.is_open) {
             let disks = node.disks.iter().zip(&weights.bytes[at]);
             for (disk, bytes) in disks.filter(|(it, _)| it.is_open && !it.cores.is_empty()) {
@@ -141,10 +144,8 @@ impl Draft<'_> {
 
     /// The weight at `to` with the replica. `None` if it adds nothing there.
     fn level_after(&self, weight: Weight, partition: usize, to: Site) -> Option<u64> {
-        let (more, holder) = (
-            weight.of(&self.layout.partitions[partition]),
-            weight.holder(to),
-        );
+        let more = weight.of(&self.layout.partitions[partition]);
+        let holder = weight.holder(to);
         let mut present = self.replicas(partition).iter();
         let is_there = present.any(|site| weight.holder(*site) == holder);
         (more > 0 && !is_there).then(|| self.level(weight, holder, more))
@@ -167,7 +168,8 @@ impl Draft<'_> {
 
     /// The places on a node that have room for a replica of the partition.
     pub(super) fn sites(&self, partition: usize, node: usize) -> impl Iterator<Item = Site> {
-        let (found, known) = (&self.layout.partitions[partition], &self.layout.nodes[node]);
+        let found = &self.layout.partitions[partition];
+        let known = &self.layout.nodes[node];
         let disks = known.disks.iter().enumerate().filter(move |(at, disk)| {
             let mut present = found.replicas.iter().chain(self.replicas(partition));
             let peak = self.weights.peak_bytes[node][*at].saturating_add(found.bytes);

@@ -81,7 +81,8 @@ impl MemberLoans {
         }
         self.line.pop_front();
         self.turn_began = None;
-        let (records, until) = (waiting.clamp(1, room), now + LOAN_LASTS);
+        let records = waiting.clamp(1, room);
+        let until = now + LOAN_LASTS;
         self.loans.push(CountedLoan { id, records, until });
         Ok(records)
     }
@@ -195,7 +196,8 @@ mod tests {
 
     #[test]
     fn one_slow_poll_outweighs_several_fast_ones() {
-        let (mut pace, mut now) = (WorkPace::default(), ms(0));
+        let mut pace = WorkPace::default();
+        let mut now = ms(0);
         assert!(!pace.easily_finishes(1, ms(16_000)));
         for (took, is_fast) in [(100, true), (400, false), (1, false), (1, true)] {
             now += ms(60_000);

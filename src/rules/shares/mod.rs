@@ -298,7 +298,8 @@ impl SharePartition {
         allowance: &mut Allowance,
         now: Duration,
     ) -> (Range<i64>, i16) {
-        let (start, totals) = (offsets.start, self.spans.totals());
+        let start = offsets.start;
+        let totals = self.spans.totals();
         assert!(
             start <= self.end && allowance.records > 0,
             "{offsets:?} {allowance:?}"
@@ -326,7 +327,8 @@ impl SharePartition {
             records = records.min(UNFINISHED_MAX - totals.all);
             self.end += records;
         }
-        let (end, deliveries) = (start + records, known.map_or(0, |span| span.deliveries));
+        let end = start + records;
+        let deliveries = known.map_or(0, |span| span.deliveries);
         let state = Acquired(holder, now + self.settings.lock_duration);
         self.put(Span {
             start,
@@ -384,7 +386,8 @@ impl SharePartition {
             matches!(span.state, Acquired(by, _) if by == holder)
         };
         for (offsets, kind) in acknowledgements {
-            let (mut held, mut foreign) = (0, 0);
+            let mut held = 0;
+            let mut foreign = 0;
             for span in self.spans.within(offsets.clone()) {
                 *(if is_held(&span) {
                     &mut held

@@ -74,7 +74,9 @@ impl StoredProgress {
                 Some(StoredProgress::Deferred(epoch))
             }
             WITH_DELAYS => {
-                let (earliest, mut delays, mut last) = (take(reader)?, Vec::new(), 0_i64);
+                let earliest = take(reader)?;
+                let mut delays = Vec::new();
+                let mut last = 0_i64;
                 for _ in 0..take(reader).filter(|count| *count <= UNFINISHED_MAX)? {
                     let start = last.checked_add(take(reader)?)?;
                     last = start.checked_add(take(reader)?)?;
@@ -110,7 +112,8 @@ fn put(writer: &mut Writer, number: i64) {
 }
 
 fn take(reader: &mut Reader<'_>) -> Option<i64> {
-    let (upper, lower) = (reader.uvarint().ok()?, reader.uvarint().ok()?);
+    let upper = reader.uvarint().ok()?;
+    let lower = reader.uvarint().ok()?;
     i64::try_from(u64::from(upper) << 32 | u64::from(lower)).ok()
 }
 

@@ -38,7 +38,8 @@ impl TestQueue {
             is_strict,
             is_begun: false,
         };
-        let (mut acquired, mut from) = (Vec::new(), 0);
+        let mut acquired = Vec::new();
+        let mut from = 0;
         while let Some(next) = self.partition.next_offset(from, allowance.is_begun)
             && next < self.log_end
             && allowance.records > 0
@@ -344,7 +345,8 @@ fn random_step(dice: &mut Dice, queue: &mut TestQueue, model: &mut [ModelRecord]
 #[test]
 fn ranges_behave_as_single_records_do() {
     for seed in 0..200 {
-        let (mut dice, mut model) = (Dice::new(seed), [ModelRecord::default(); 60]);
+        let mut dice = Dice::new(seed);
+        let mut model = [ModelRecord::default(); 60];
         let mut queue = TestQueue::new(
             DeliverySettings {
                 has_dead_letters: false,

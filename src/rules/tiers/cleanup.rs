@@ -32,7 +32,8 @@ impl LocalRetention {
     /// The limits to apply now, and the offset from which all records stay. A tight disk frees half
     /// of the replica each time. `frees` says whether a limit in bytes would free anything.
     pub fn bounds(&self, frees: impl FnOnce(u64) -> bool) -> Option<(RetentionLimits, Offset)> {
-        let ((ms, bytes), end) = (self.limits, self.uploaded_end);
+        let (ms, bytes) = self.limits;
+        let end = self.uploaded_end;
         match self.bytes_on_a_tight_disk.map(|size| size / 2) {
             _ if self.is_leaving => Some(((None, None), end)),
             // The first range may be more than half.

@@ -219,7 +219,8 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
         now: Duration,
         new: impl FnOnce() -> V,
     ) -> Option<&V> {
-        let (key, id) = (asked.key, self.known(asked.reader));
+        let key = asked.key;
+        let id = self.known(asked.reader);
         let is_index = asked.need == DownloadNeed::Index;
         // A batch that is larger than the cache must still be read.
         let bytes = (asked.bytes + OVERHEAD_BYTES).min(self.limit(is_index) / 2);
@@ -251,7 +252,8 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
 
     /// How far to read ahead in each partition of a reader.
     pub fn bytes_ahead(&mut self, id: ReaderId, now: Duration) -> usize {
-        let (id, most) = (self.known(id), self.limit(false));
+        let id = self.known(id);
+        let most = self.limit(false);
         self.readers.get_mut(&id).map_or(0, |reader| {
             reader.pace.recent_bytes(now).min(most) / reader.partitions.len().max(1)
         })
@@ -372,10 +374,8 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
     }
 
     fn has_share(&self, id: ReaderId, bytes: usize) -> bool {
-        let (own, free) = (
-            self.readers[&id].held_bytes,
-            self.limit(false).checked_sub(self.held_bytes + bytes),
-        );
+        let own = self.readers[&id].held_bytes;
+        let free = self.limit(false).checked_sub(self.held_bytes + bytes);
         free.is_some_and(|free| own == 0 || own + bytes <= SHARE_FACTOR * free)
     }
 
@@ -431,7 +431,8 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
         }
         while self.admit_next(id, now) {}
         let reader = self.reader(id);
-        let (is_stuck, waited) = (reader.loading == 0, reader.pace.waited);
+        let is_stuck = reader.loading == 0;
+        let waited = reader.pace.waited;
         let queued = reader.requests.get(&key).filter(|_| is_stuck);
         let Some(bytes) = queued.map(|it| it.bytes) else {
             return;
@@ -529,10 +530,8 @@ impl<K: Copy + Ord, V> DownloadLedger<K, V> {
     /// Makes a part spare, with this place in the order of eviction.
     fn release(&mut self, key: K, place: Duration) {
         let slot = self.slots.get_mut(&key).expect("the caller has found it");
-        let (spare, bytes) = (
-            &mut self.parts[usize::from(slot.is_index)].spare,
-            slot.bytes,
-        );
+        let spare = &mut self.parts[usize::from(slot.is_index)].spare;
+        let bytes = slot.bytes;
         let before = std::mem::replace(&mut slot.state, SlotState::Spare(place));
         if let SlotState::Spare(earlier) = before {
             spare.remove(&(earlier, key));

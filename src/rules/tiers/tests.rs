@@ -77,7 +77,8 @@ fn uploads_are_full_or_old_or_make_room() {
         ],
     ];
     for table in tables {
-        let (mut timer, mut start) = (UploadTimer::default(), 0);
+        let mut timer = UploadTimer::default();
+        let mut start = 0;
         for &(second, stable, waiting, room, expected) in table {
             let bytes_from = |at: Offset| i64::unsigned_abs(start + waiting - at.0) << 10;
             let facts = UploadFacts {
@@ -97,7 +98,8 @@ fn uploads_are_full_or_old_or_make_room() {
 
 #[test]
 fn a_lag_has_kafkas_special_values() {
-    let (none, local) = ((None, None), (Some(70), Some(80)));
+    let none = (None, None);
+    let local = (Some(70), Some(80));
     for (lag, local, expected) in [
         (CopyLag(0, -1), local, None),
         (CopyLag(5, 0), local, None),
@@ -229,8 +231,10 @@ fn the_window_follows_the_link() {
         (5_000, 50, 2..=2),
         (1, 3_000, 4..=7),
     ] {
-        let (mut window, mut running) = (LinkWindow::new(ms(2_000)), VecDeque::new());
-        let (mut now, mut link_free) = (0, 0);
+        let mut window = LinkWindow::new(ms(2_000));
+        let mut running = VecDeque::new();
+        let mut now = 0;
+        let mut link_free = 0;
         window.answered_in(ms(50));
         for _ in 0..3_000 {
             while (running.len() + 1) * MIB <= window.bytes_max() {
@@ -295,13 +299,16 @@ impl ModelReader {
 
     /// One fetch of up to 8 MiB, with the broker's read-ahead.
     fn fetch(&mut self, id: u64, ledger: &mut ModelLedger, now: u64) {
-        let (reader, mut got) = (ReaderId(id), 0);
+        let reader = ReaderId(id);
+        let mut got = 0;
         let least = self.positions.iter().copied().min().unwrap();
-        let (first, count) = (self.first, self.positions.len());
+        let first = self.first;
+        let count = self.positions.len();
         for index in (first..first + count).map(|it| it % count) {
             let position = &mut self.positions[index];
             let ask = |ledger: &mut ModelLedger, block, need| {
-                let (topic, key) = (TopicId::default(), (id, index, block));
+                let topic = TopicId::default();
+                let key = (id, index, block);
                 let index = index.try_into().unwrap();
                 let partition = PartitionKey { topic, index };
                 let asked = DownloadRequest {
@@ -313,7 +320,8 @@ impl ModelReader {
                 };
                 ledger.request(asked, ms(now), || false).copied()
             };
-            let (block, is_paused) = (*position / MIB, self.keeps_level && *position > least);
+            let block = *position / MIB;
+            let is_paused = self.keeps_level && *position > least;
             if !is_paused && ask(ledger, block, DownloadNeed::Block) == Some(true) && got < 8 * MIB
             {
                 (*position, got) = (
@@ -339,8 +347,10 @@ impl ModelReader {
 
 /// Runs readers on a store that takes 50 ms, and `link_ms` for a MiB. Returns the downloaded MiB.
 fn replay(readers: &mut [ModelReader], link_ms: u64, seconds: u64) -> usize {
-    let (mut ledger, mut running) = (ModelLedger::new(64 * MIB), VecDeque::new());
-    let (mut link_free, mut downloaded) = (0, 0);
+    let mut ledger = ModelLedger::new(64 * MIB);
+    let mut running = VecDeque::new();
+    let mut link_free = 0;
+    let mut downloaded = 0;
     for now in (0..1_000 * seconds).step_by(50) {
         while let Some(&(key, _)) = running.front().filter(|(_, end)| *end <= now) {
             running.pop_front();
@@ -370,7 +380,8 @@ fn no_block_is_downloaded_twice_at_any_speed() {
         let mut dice = Dice::new(seed);
         let mut pick = |all: &[usize]| all[dice.below(all.len().try_into().unwrap()) as usize];
         let mut reader = || {
-            let (partitions, bytes) = (pick(&[1, 7, 100, 300]), pick(&[64 * KIB, MIB]));
+            let partitions = pick(&[1, 7, 100, 300]);
+            let bytes = pick(&[64 * KIB, MIB]);
             ModelReader::new(partitions, bytes, pick(&[100, 2_000, 50_000]))
         };
         let mut readers = [reader(), reader(), reader()];

@@ -135,10 +135,8 @@ impl UploadTimer {
         now: Duration,
     ) -> Option<UploadPlan> {
         assert!(limits.object_bytes > 0, "the settings are read first");
-        let (until, full) = (
-            facts.stable_end.min(facts.waiting.end),
-            limits.object_bytes as u64,
-        );
+        let until = facts.stable_end.min(facts.waiting.end);
+        let full = limits.object_bytes as u64;
         let has_paused = |pause| self.last_tail.is_none_or(|at| at + pause <= now);
         // Behind a chain of long transactions, the first record is always old.
         let may_age = has_paused(limits.age / 2);
@@ -151,10 +149,8 @@ impl UploadTimer {
         if until <= facts.waiting.start || (facts.bytes < least && !is_old) {
             return None;
         }
-        let (ready, most) = (
-            facts.bytes.saturating_sub(bytes_from(until)),
-            OBJECTS_MAX as u64 * full,
-        );
+        let ready = facts.bytes.saturating_sub(bytes_from(until));
+        let most = OBJECTS_MAX as u64 * full;
         let makes_room = facts.room != DiskRoom::Enough && ready >= least;
         let has_tail = ready < most && (is_old || makes_room);
         let bytes = if has_tail { ready } else { ready / full * full };

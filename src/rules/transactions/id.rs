@@ -419,7 +419,8 @@ impl TransactionalId {
                 return;
             }
             self.delivery = None;
-            let (transaction, now_ms) = (&mut self.transaction, turn.moment.now_ms);
+            let transaction = &mut self.transaction;
+            let now_ms = turn.moment.now_ms;
             // The record with the next partitions already says all this, so its answers wait for no
             // other. After slow markers, a new record starts the transaction's timeout afresh.
             let waited_ms = now_ms.saturating_sub(transaction.updated_ms).unsigned_abs();

@@ -158,7 +158,8 @@ fn read(value: &TransactionLogValue<'_>, own: Decision) -> Result<Transaction, D
         .ok_or(DecodeError::UnknownVersion(i16::from(status)))?;
     let producer_id = |id: i64| (id >= 0).then_some(ProducerId(id));
     let id = producer_id(value.producer_id).ok_or(DecodeError::BadLength(value.producer_id))?;
-    let (mut partitions, mut next_partitions) = (BTreeSet::new(), BTreeSet::new());
+    let mut partitions = BTreeSet::new();
+    let mut next_partitions = BTreeSet::new();
     for schema in value.transaction_partitions.iter().flatten() {
         add_topic(&mut partitions, &schema.topic, &schema.partition_ids);
     }

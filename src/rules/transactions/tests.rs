@@ -471,7 +471,8 @@ fn markers_are_sent_until_they_are_written() {
     rig.ask(add(producer(1, 0), &[0, 1], V1));
     rig.ask(end(producer(1, 0), true, V1));
     let task = rig.markers.take().unwrap();
-    let (first, second) = (task.partitions[0].clone(), task.partitions[1].clone());
+    let first = task.partitions[0].clone();
+    let second = task.partitions[1].clone();
     let report = |rig: &mut Rig, partition: &TopicPartition, result| {
         let results = [(partition.clone(), result)];
         rig.event(|all, moment| all.markers_written(ID, &task.end, &results, moment));

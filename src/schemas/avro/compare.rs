@@ -60,7 +60,8 @@ impl Resolution<'_> {
         if self.budget.is_spent() || self.found.len() >= FINDINGS_MAX {
             return;
         }
-        let (read, written) = (&self.reader.types[ours], &self.writer.types[theirs]);
+        let read = &self.reader.types[ours];
+        let written = &self.writer.types[theirs];
         if read.name.is_some() && written.name.is_some() && !self.seen.insert((ours, theirs)) {
             return;
         }
@@ -69,7 +70,8 @@ impl Resolution<'_> {
             return self.found.push(Incompatibility::too_complex(path));
         }
         let Roles { reader, writer } = self.roles;
-        let (our_label, their_label) = (brief(read.label()), brief(written.label()));
+        let our_label = brief(read.label());
+        let their_label = brief(written.label());
         match (&read.shape, &written.shape) {
             (_, Shape::Union(branches)) => {
                 for branch in branches {
@@ -119,7 +121,8 @@ impl Resolution<'_> {
     /// A plain type may gain or lose a unit: its number stays what its writer meant.
     fn units(&mut self, read: &AvroType, written: &AvroType, path: &str) {
         let is_text = |kind: &AvroType| matches!(kind.shape, Shape::String);
-        let (text, decimal) = ("a string".to_owned(), "a decimal".to_owned());
+        let text = "a string".to_owned();
+        let decimal = "a decimal".to_owned();
         let (rule, ours, theirs) = match (
             read.scale().zip(written.scale()),
             read.time_form().zip(written.time_form()),
@@ -159,7 +162,8 @@ impl Resolution<'_> {
             .filter(|symbol| !ours.places.contains_key(*symbol));
         let lacking: Vec<_> = lacking.take(FINDINGS_MAX).map(|one| brief(one)).collect();
         if !lacking.is_empty() {
-            let (Roles { reader, writer }, lacking) = (self.roles, brief(&lacking.join(", ")));
+            let Roles { reader, writer } = self.roles;
+            let lacking = brief(&lacking.join(", "));
             let message =
                 format!("the enum of {reader} has no default, and lacks {lacking} of {writer}");
             self.report("MISSING_ENUM_SYMBOLS", path, message);
@@ -167,7 +171,8 @@ impl Resolution<'_> {
     }
 
     fn fields(&mut self, ours: &Fields, theirs: &Fields, path: &str, depth: usize) {
-        let (Roles { reader, writer }, path) = (self.roles, extended(path, "fields"));
+        let Roles { reader, writer } = self.roles;
+        let path = extended(path, "fields");
         for field in &ours.list {
             let path = extended(&path, &field.name);
             let mut names = std::iter::once(&field.name).chain(&field.aliases);

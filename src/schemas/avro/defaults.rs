@@ -11,7 +11,8 @@ use crate::{Datum, DefaultField};
 impl AvroSchema {
     /// As [`crate::Schema::learn_defaults`].
     pub(crate) fn learn_defaults(&mut self, versions: &[&AvroSchema]) {
-        let (mut budget, root) = (Budget::of_units(COMPARE_UNITS), self.root);
+        let mut budget = Budget::of_units(COMPARE_UNITS);
+        let root = self.root;
         let Some(latest) = versions.first() else {
             return;
         };
@@ -26,7 +27,8 @@ impl AvroSchema {
         let Shape::Record(own) = &self.types[root].shape else {
             return;
         };
-        let (mut known, mut dropped) = (known_names(own), Vec::new());
+        let mut known = known_names(own);
+        let mut dropped = Vec::new();
         for (place, version) in versions.iter().enumerate() {
             if let Some(theirs) = self.types[root].counterpart(&version.records_by_name()) {
                 let defaults = version.defaults(theirs, &mut known, &mut budget);

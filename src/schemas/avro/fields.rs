@@ -21,7 +21,8 @@ impl AvroSchema {
     }
 
     fn outline(&self, field: &Field) -> FieldOutline {
-        let (mut kind, mut wrapped) = (&self.types[field.kind], None);
+        let mut kind = &self.types[field.kind];
+        let mut wrapped = None;
         if let Shape::Union(branches) = &kind.shape
             && self.is_optional(branches)
         {

@@ -65,7 +65,8 @@ impl AvroSchema {
                 };
                 self.check_default(field.kind, default, &mut budget)
                     .map_err(|why| {
-                        let (name, record) = (brief(&field.name), kind.label());
+                        let name = brief(&field.name);
+                        let record = kind.label();
                         format!("the default of the field `{name}` of `{record}` does not fit its type: {why}")
                     })?;
             }
@@ -131,7 +132,8 @@ impl AvroParser {
     }
 
     fn union(&mut self, branches: &[Json<'static>], namespace: &str) -> Result<TypeIndex, String> {
-        let (mut indexes, mut labels) = (Vec::new(), HashSet::new());
+        let mut indexes = Vec::new();
+        let mut labels = HashSet::new();
         for branch in branches {
             if branch.as_array().is_some() {
                 return Err("a union must not hold another union; merge the two".to_owned());

@@ -191,7 +191,8 @@ impl<'a, const PRINTS: bool> AvroReader<'a, '_, PRINTS> {
                 return Ok(());
             }
             let size = (count < 0).then(|| varint::take_signed(&mut self.bytes));
-            let (size, before) = (size.transpose()?, self.bytes.len());
+            let size = size.transpose()?;
+            let before = self.bytes.len();
             for _ in 0..count.unsigned_abs() {
                 item(self, place)?;
                 place += 1;

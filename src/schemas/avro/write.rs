@@ -253,7 +253,8 @@ impl<'a> AvroWriter<'a> {
             };
             attempts.insert(turn, (place, inner));
         }
-        let (start, mut deepest) = (self.out.len(), None::<DataError>);
+        let start = self.out.len();
+        let mut deepest = None::<DataError>;
         for (place, value) in attempts {
             put_count(&mut self.out, place);
             match self.value(branches[place], value, depth) {

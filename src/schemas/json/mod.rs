@@ -44,7 +44,9 @@ pub(crate) enum Dialect {
 
 /// About the memory that parsing a text takes. A list begins with room for four, and doubles.
 pub(crate) fn tree_bytes(text: &[u8]) -> usize {
-    let (mut is_quoted, mut is_escaped, mut values) = (false, false, 0);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
+    let mut values = 0;
     for byte in text {
         is_quoted ^= *byte == b'"' && !is_escaped;
         is_escaped = *byte == b'\\' && !is_escaped;

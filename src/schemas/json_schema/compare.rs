@@ -130,9 +130,12 @@ impl<'a> Proof<'a> {
 
     /// Whether two nodes are written alike, with all below them.
     pub(super) fn is_alike(&mut self, one: At<'a>, other: At<'a>) -> bool {
-        let (mut open, mut seen) = (vec![(one, other)], HashSet::new());
+        let mut open = vec![(one, other)];
+        #[expect(clippy::mutable_key_type, reason = "`At` is hashed by its address")]
+        let mut seen = HashSet::new();
         while let Some((one, other)) = open.pop() {
-            let (one, other) = (one.target(), other.target());
+            let one = one.target();
+            let other = other.target();
             if self.alike.contains(&(one, other)) || !seen.insert((one, other)) {
                 continue;
             }
@@ -265,7 +268,8 @@ impl<'a> Proof<'a> {
                 .collect();
             return self.all(reader, &parts);
         }
-        let (mut nearest, mut overlap) = (None::<Findings>, None);
+        let mut nearest = None::<Findings>;
+        let mut overlap = None;
         for (place, branch) in branches.iter().enumerate() {
             let branch = reader.to(*branch).target();
             if self.budget.spend(1).is_err() || branch.types & writes.types == 0 {
@@ -314,7 +318,8 @@ impl<'a> Proof<'a> {
         writes: &Writes<'a>,
     ) -> Findings {
         let [test, then, otherwise] = parts.map(|index| reader.to(index));
-        let (mut if_true, mut if_false) = (vec![test], Vec::new());
+        let mut if_true = vec![test];
+        let mut if_false = Vec::new();
         for at in &writes.nodes {
             if let Some(Logic::Condition(theirs)) = &at.logic
                 && self.is_alike(test, at.to(theirs[0]))

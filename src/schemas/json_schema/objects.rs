@@ -141,7 +141,8 @@ impl<'a> Proof<'a> {
 
     /// The rules about which properties an object has.
     fn presence(&mut self, reader: At<'a>, rules: &ObjectRules, writes: &Writes<'a>) -> Findings {
-        let (mut found, required) = (Vec::new(), writes.required());
+        let mut found = Vec::new();
+        let required = writes.required();
         _ = self.budget.spend(rules.required.len() + required.len());
         for name in rules
             .required

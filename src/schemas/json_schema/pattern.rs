@@ -72,7 +72,8 @@ impl Pattern {
 
 /// Turns ECMAScript's syntax into that of the `regex` crate, where `\d` and `\w` cover Unicode.
 fn translated(source: &str) -> String {
-    let (mut out, mut in_class) = (String::new(), false);
+    let mut out = String::new();
+    let mut in_class = false;
     let mut characters = source.chars();
     while let Some(character) = characters.next() {
         match character {

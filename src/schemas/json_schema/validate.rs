@@ -131,7 +131,8 @@ impl Judge<'_> {
         rest: NodeIndex,
         value: &Json<'_>,
     ) -> Result<(), DataError> {
-        let (members, items) = (value.members(), value.as_array().unwrap_or_default());
+        let members = value.members();
+        let items = value.as_array().unwrap_or_default();
         self.budget.spend(members.len() + items.len())?;
         let mut seen = vec![false; members.len() + items.len()];
         self.parts(node, value, &mut seen)?;
@@ -246,7 +247,8 @@ impl Judge<'_> {
         count: usize,
         what: &str,
     ) -> Result<(), DataError> {
-        let (least, most) = (*range.start(), *range.end());
+        let least = *range.start();
+        let most = *range.end();
         self.demand(count >= least, || {
             format!("expected at least {least} {what}, found {count}")
         })?;

@@ -121,7 +121,8 @@ impl<'a> Writes<'a> {
         nodes: impl IntoIterator<Item = At<'a>>,
         budget: &mut Budget,
     ) -> Writes<'a> {
-        let (mut writes, mut open) = (self.clone(), Vec::from_iter(nodes));
+        let mut writes = self.clone();
+        let mut open = Vec::from_iter(nodes);
         let address = |at: At<'a>| std::ptr::from_ref(at.node());
         let mut known: HashSet<_> = self.nodes.iter().copied().map(address).collect();
         _ = budget.spend(self.size());

@@ -18,7 +18,8 @@ impl ProtobufSchema {
             seen: HashSet::new(),
             found: Vec::new(),
         };
-        let (ours, theirs) = (self.file.package_name(), writer.file.package_name());
+        let ours = self.file.package_name();
+        let theirs = writer.file.package_name();
         if ours != theirs {
             let Roles { reader, writer } = roles;
             let message =
@@ -76,7 +77,8 @@ impl Matching {
     fn messages(&mut self, ours: &MessageDescriptor, theirs: &MessageDescriptor) {
         let Roles { reader, writer } = self.roles;
         for field in ours.fields() {
-            let (number, written) = (field.number(), theirs.get_field(field.number()));
+            let number = field.number();
+            let written = theirs.get_field(field.number());
             if field.is_required() && !written.as_ref().is_some_and(FieldDescriptor::is_required) {
                 let message = format!("{reader} requires field {number}, and {writer} does not");
                 self.report("REQUIRED_FIELD_ADDED", path(&field), message);
@@ -87,7 +89,8 @@ impl Matching {
         }
         let our_oneofs: HashSet<_> = ours.oneofs().map(|oneof| oneof.name().to_owned()).collect();
         for field in theirs.fields() {
-            let (number, read) = (field.number(), ours.get_field(field.number()));
+            let number = field.number();
+            let read = ours.get_field(field.number());
             if field.is_required() && read.is_none() {
                 let message = format!("{writer} requires field {number}, and {reader} lacks it");
                 self.report("REQUIRED_FIELD_REMOVED", path(&field), message);
@@ -129,7 +132,9 @@ impl Matching {
             (None, None) => "MULTIPLE_FIELDS_MOVED_TO_ONEOF",
             _ => "FIELD_MOVED_TO_EXISTING_ONEOF",
         };
-        let (Roles { reader, writer }, first, other) = (self.roles, first.number(), other.number());
+        let Roles { reader, writer } = self.roles;
+        let first = first.number();
+        let other = other.number();
         let message = format!(
             "{writer} can set both fields {first} and {other}, and the oneof of {reader} keeps only one"
         );
@@ -141,7 +146,8 @@ impl Matching {
     }
 
     fn fields(&mut self, ours: &FieldDescriptor, theirs: &FieldDescriptor) {
-        let (read, written) = (ours.kind(), theirs.kind());
+        let read = ours.kind();
+        let written = theirs.kind();
         let rule = match (&read, &written) {
             _ if ours.is_group() != theirs.is_group() => "FIELD_KIND_CHANGED",
             (Kind::Message(read), Kind::Message(written)) => {
@@ -162,8 +168,10 @@ impl Matching {
             }
             _ => return,
         };
-        let (Roles { reader, writer }, number) = (self.roles, ours.number());
-        let (read, written) = (type_name(ours), type_name(theirs));
+        let Roles { reader, writer } = self.roles;
+        let number = ours.number();
+        let read = type_name(ours);
+        let written = type_name(theirs);
         let message =
             format!("field {number} is `{read}` in {reader}, and `{written}` in {writer}");
         self.report(rule, path(ours), message);

@@ -131,7 +131,8 @@ pub(super) fn parse_text(name: &str, text: &str) -> Result<FileDescriptorProto, 
         }
     }
     let file = File::from_source(name, text).map_err(|error| message(&format!("{error:?}")))?;
-    let (mut file, malformed) = (FileDescriptorProto::from(file), Cell::new(None));
+    let mut file = FileDescriptorProto::from(file);
+    let malformed = Cell::new(None);
     options::retain(&mut file, &|option| {
         if !options::is_well_formed(option) {
             malformed.set(Some(options::name(option)));

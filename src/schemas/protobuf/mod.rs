@@ -89,7 +89,8 @@ impl ProtobufSchema {
     }
 
     fn message(&self, indexes: &[i32]) -> Option<&Declared> {
-        let (mut choices, mut found) = (&self.declared, None);
+        let mut choices = &self.declared;
+        let mut found = None;
         for index in if indexes.is_empty() { &[0] } else { indexes } {
             let index = usize::try_from(*index).ok()?;
             // Java counts the messages in the text. Other clients also count those of maps.
@@ -116,7 +117,8 @@ impl ProtobufSchema {
     /// Each message that a client may mean. All but Java's count the entries of maps, and the
     /// printed text does not tell how many of those came before a nested message.
     fn candidates(&self, indexes: &[i32]) -> Vec<&Declared> {
-        let (mut scopes, mut found) = (vec![&self.declared], Vec::new());
+        let mut scopes = vec![&self.declared];
+        let mut found = Vec::new();
         for index in indexes {
             found.clear();
             let index = usize::try_from(*index).unwrap_or(0);
@@ -135,10 +137,8 @@ impl ProtobufSchema {
         if indexes.len() < 2 {
             return self.table(indexes);
         }
-        let (all, budget) = (
-            self.candidates(indexes),
-            &mut Budget::of_message(body.len())?,
-        );
+        let all = self.candidates(indexes);
+        let budget = &mut Budget::of_message(body.len())?;
         let fits = |one: &&&Declared| all.len() == 1 || self.tables.fits(one.table, body, budget);
         match (&all.iter().filter(fits).collect::<Vec<_>>()[..], &all[..]) {
             ([only], _) if !budget.is_spent() => Ok(only.table),
@@ -169,7 +169,8 @@ impl ProtobufSchema {
     pub(crate) fn message_indexes(&self, name: &str) -> Result<Vec<i32>, DataError> {
         let mut all = Vec::new();
         list(&self.declared, &[], &mut all);
-        let (full, suffix) = (name.trim_start_matches('.'), format!(".{name}"));
+        let full = name.trim_start_matches('.');
+        let suffix = format!(".{name}");
         let exact = all.iter().find(|(one, _)| *one == full);
         let short: Vec<_> = all
             .iter()
@@ -179,7 +180,8 @@ impl ProtobufSchema {
             return Ok(indexes.clone());
         }
         let names: Vec<_> = all.iter().map(|(name, _)| *name).collect();
-        let (name, names) = (brief(name), sentence(&names.join(", ")));
+        let name = brief(name);
+        let names = sentence(&names.join(", "));
         Err(DataError::new(format!(
             "`{name}` does not name one message; the schema has {names}"
         )))

@@ -68,7 +68,8 @@ fn retain_in_scope(
         for range in &mut message.extension_range {
             retain_in!(range, keep);
         }
-        let (nested, enums) = (&mut message.nested_type, &mut message.enum_type);
+        let nested = &mut message.nested_type;
+        let enums = &mut message.enum_type;
         retain_in_scope(nested, enums, &mut message.extension, keep);
     }
     for kind in enums {

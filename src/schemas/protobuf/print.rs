@@ -163,7 +163,9 @@ impl ProtoPrinter<'_> {
         if self.resolved.is_some() {
             fields.sort_by_key(|field| field.number());
         }
-        let (mut plain, mut oneofs, mut places) = (String::new(), Vec::new(), HashMap::new());
+        let mut plain = String::new();
+        let mut oneofs = Vec::new();
+        let mut places = HashMap::new();
         for field in fields {
             let index = field.oneof_index.filter(|_| !field.proto3_optional());
             let index = index.and_then(|index| usize::try_from(index).ok());
@@ -213,7 +215,9 @@ impl ProtoPrinter<'_> {
             Label::Optional if self.is_proto3 && !field.proto3_optional() => "",
             Label::Optional => "optional ",
         };
-        let (name, number, options) = (field.name(), field.number(), self.field_options(field));
+        let name = field.name();
+        let number = field.number();
+        let options = self.field_options(field);
         match scope.inlined.get(short_type_name(field)) {
             // A descriptor could use one group in many fields, and so multiply its text.
             Some(group)
@@ -323,7 +327,8 @@ impl ProtoPrinter<'_> {
         names: &[String],
         (path, tag): (&[i32], i32),
     ) -> String {
-        let (mut ranges, mut names) = (ranges.collect::<Vec<_>>(), names.to_vec());
+        let mut ranges = ranges.collect::<Vec<_>>();
+        let mut names = names.to_vec();
         if self.resolved.is_some() {
             ranges.sort_unstable();
             names.sort();

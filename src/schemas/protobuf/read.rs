@@ -109,7 +109,8 @@ impl ProtobufSchema {
         wanted: &dyn Fn(&FieldDescriptor) -> bool,
         budget: &mut Budget,
     ) -> Result<Datum<'_>, DataError> {
-        let (kind, mut members) = (message.descriptor(), Vec::new());
+        let kind = message.descriptor();
+        let mut members = Vec::new();
         let role = MessageRole::of(&kind);
         if role == MessageRole::Special {
             let json = json_of(message, false)?;

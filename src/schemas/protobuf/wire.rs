@@ -94,9 +94,11 @@ impl WireTables {
         mut body: &[u8],
         keeps: impl Fn(u32) -> bool,
     ) -> Result<Vec<u8>, DataError> {
-        let (mut kept, budget) = (Vec::new(), &mut Budget::of_message(body.len())?);
+        let mut kept = Vec::new();
+        let budget = &mut Budget::of_message(body.len())?;
         while !body.is_empty() {
-            let (start, tag) = (body, varint::take(&mut body)?);
+            let start = body;
+            let tag = varint::take(&mut body)?;
             let number = u32::try_from(tag).unwrap_or(0) >> 3;
             match (tag & 7) as u8 {
                 GROUP_START => self.fields(None, &mut body, Some(number), budget, 0)?,
@@ -134,7 +136,8 @@ impl WireTables {
             budget.enter(depth)?;
             budget.foresee(VALUE_BYTES);
             let tag = varint::take(bytes)?;
-            let (number, wire_type) = (u32::try_from(tag).unwrap_or(0) >> 3, (tag & 7) as u8);
+            let number = u32::try_from(tag).unwrap_or(0) >> 3;
+            let wire_type = (tag & 7) as u8;
             if number == 0 {
                 return Err(DataError::new(format!(
                     "{} is not a field number",

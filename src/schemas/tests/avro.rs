@@ -357,7 +357,8 @@ fn resolved(value: &Value, writer: &Value, reader: &Value) -> Option<Value> {
 
 #[test]
 fn data_of_a_compatible_schema_is_read() {
-    let (mut compatible, mut all) = (0, 0);
+    let mut compatible = 0;
+    let mut all = 0;
     for seed in seeds(3_000) {
         let dice = &mut Dice(seed);
         let [written, read] = [(); 2].map(|()| kind(Dice(!seed), dice, "T", false));

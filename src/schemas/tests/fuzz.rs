@@ -109,7 +109,8 @@ fn any_bytes_as_json_mean_what_another_parser_says() {
     explored(
         &[MESSAGE, r#" [[], {"":null}, "\ud83d\ude00\n", -0.0E+1] "#],
         |bytes| {
-            let (text, mut printed) = (String::from_utf8_lossy(bytes), String::new());
+            let text = String::from_utf8_lossy(bytes);
+            let mut printed = String::new();
             let read = Json::of_data(&text).map(|json| json.print(&mut printed));
             match serde_json::from_str::<Value>(&text) {
                 // Our limit of depth is lower.

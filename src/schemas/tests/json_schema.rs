@@ -259,10 +259,8 @@ fn each_refusal_names_its_rule_and_path() {
             ],
         ],
     );
-    let (old, new) = (
-        parsed(Json, "{}"),
-        parsed(Json, &quoted("{'properties':{'n':{'type':'null'}}}")),
-    );
+    let old = parsed(Json, "{}");
+    let new = parsed(Json, &quoted("{'properties':{'n':{'type':'null'}}}"));
     assert_eq!(
         new.incompatibilities(&old, Level::Full, Policy::Lenient),
         []
@@ -271,7 +269,6 @@ fn each_refusal_names_its_rule_and_path() {
 
 /// A random schema. `noise` changes a few choices of `dice`, so that two schemas are similar.
 /// `may_recurse` says whether a property or an item lies between it and the root.
-#[expect(clippy::too_many_lines, reason = "one table")]
 fn schema(mut dice: Dice, noise: &mut Dice, depth: usize, may_recurse: bool) -> Value {
     let mut out = json!({});
     for _ in 0..=dice.below(3) {
@@ -385,7 +382,8 @@ fn datum(dice: &mut Dice, depth: usize) -> Value {
 #[test]
 fn data_of_a_compatible_schema_is_read() {
     // Also proves that our validator agrees with the judge.
-    let (mut compatible, mut all) = (0, 0);
+    let mut compatible = 0;
+    let mut all = 0;
     for seed in seeds(1_500) {
         let dice = &mut Dice(seed);
         let [written, read] = [(); 2].map(|()| {

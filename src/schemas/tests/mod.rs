@@ -80,7 +80,8 @@ fn verdict(reader: &Schema, writer: &Schema) -> String {
 fn assert_verdicts(format: Format, wrap: impl Fn(&str) -> String, rows: &[[&str; 4]]) {
     let mut wrong = Vec::new();
     for [old, new, backward, forward] in rows {
-        let (old, new) = (parsed(format, &wrap(old)), parsed(format, &wrap(new)));
+        let old = parsed(format, &wrap(old));
+        let new = parsed(format, &wrap(new));
         let found = [verdict(&new, &old), verdict(&old, &new)];
         if found != [*backward, *forward] {
             wrong.push(format!("{old:?} to {new:?}: {found:?}"));

@@ -308,7 +308,8 @@ fn text(rows: &[Row]) -> String {
 }
 
 fn datum(dice: &mut Dice, rows: &[Row], message: usize) -> Value {
-    let (mut value, mut used) = (json!({}), Vec::new());
+    let mut value = json!({});
+    let mut used = Vec::new();
     for (_, label, kind, number) in rows.iter().filter(|row| row.0 == message) {
         if *label != "required" && (dice.one_in(4) || label.len() == 1 && used.contains(label)) {
             continue;
@@ -345,13 +346,15 @@ fn has_arrived(written: &Value, read: &Value, rows: &[Row], message: usize) -> b
 
 #[test]
 fn data_of_a_compatible_schema_is_read() {
-    let (mut compatible, mut all) = (0, 0);
+    let mut compatible = 0;
+    let mut all = 0;
     for seed in seeds(1_500) {
         let dice = &mut Dice(seed);
         let mut written: Vec<_> = (0..8)
             .map(|place| row(dice, place / 4, 1 + place % 4))
             .collect();
-        let (mut read, place) = (written.clone(), dice.below(8));
+        let mut read = written.clone();
+        let place = dice.below(8);
         let other = row(dice, place / 4, 1 + place % 4);
         match dice.below(5) {
             0 => _ = read.remove(place),

@@ -110,7 +110,8 @@ fn schemas_that_are_too_deep_or_too_large_are_refused() {
         (Format::Avro, avro(199), avro(200)),
         (Format::Json, json("{}"), json("{\"type\":\"null\"}")),
     ] {
-        let (old, new) = (parsed(format, &old), parsed(format, &new));
+        let old = parsed(format, &old);
+        let new = parsed(format, &new);
         assert!(!new.normalized().is_empty());
         assert_eq!(
             new.incompatibilities(&old, Level::Backward, Policy::Strict)[0].rule,
@@ -152,7 +153,8 @@ fn files_with_a_bom_and_crlf_are_the_same_schema() {
 
 #[test]
 fn another_format_is_incompatible_unless_the_level_is_none() {
-    let (old, new) = (parsed(Format::Avro, "\"int\""), parsed(Format::Json, "{}"));
+    let old = parsed(Format::Avro, "\"int\"");
+    let new = parsed(Format::Json, "{}");
     for level in Level::ALL {
         let found = new.incompatibilities(&old, level, Policy::Strict);
         assert_eq!(found.len(), usize::from(level != Level::None));
@@ -162,7 +164,8 @@ fn another_format_is_incompatible_unless_the_level_is_none() {
 fn mutated(dice: &mut Dice, bytes: &[u8]) -> Vec<u8> {
     let mut bytes = bytes.to_vec();
     for _ in 0..=dice.below(2) {
-        let (at, from) = (dice.below(bytes.len()), dice.below(bytes.len()));
+        let at = dice.below(bytes.len());
+        let from = dice.below(bytes.len());
         match dice.below(4) {
             0 => bytes[at] = dice.next().to_le_bytes()[0],
             1 => bytes[at] = bytes[from],

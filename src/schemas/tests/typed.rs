@@ -89,7 +89,8 @@ fn a_changed_scale_or_unit_is_compatible_only_by_the_lenient_policy() {
     let connect =
         |name: &str| format!(r#"{{"type":"long","connect.name":"io.debezium.time.{name}"}}"#);
     let millis = logical("long", "timestamp-millis");
-    let (scale, unit) = (Some("DECIMAL_SCALE_CHANGED"), Some("TIME_UNIT_CHANGED"));
+    let scale = Some("DECIMAL_SCALE_CHANGED");
+    let unit = Some("TIME_UNIT_CHANGED");
     for (old, new, wanted) in [
         (DECIMAL, &*DECIMAL.replace(":2", ":4"), scale),
         (
@@ -107,7 +108,8 @@ fn a_changed_scale_or_unit_is_compatible_only_by_the_lenient_policy() {
         (&connect("Timestamp"), &millis, None),
         ("\"long\"", &millis, None),
     ] {
-        let (old, new) = (parsed(Avro, old), parsed(Avro, new));
+        let old = parsed(Avro, old);
+        let new = parsed(Avro, new);
         let found = new.incompatibilities(&old, Level::Backward, Policy::Strict);
         assert_eq!(found.first().map(|it| it.rule), wanted, "{new:?}");
         assert!(found.iter().all(|it| it.message.contains("values change")));
@@ -205,7 +207,8 @@ fn any_bytes_that_are_read_with_types_are_valid_and_survive_a_copy() {
     ] {
         let mut read = 0;
         for seed in seeds(2_000) {
-            let (mut dice, mut bytes) = (Dice(seed), schema.encode_framed(1, &[], json).unwrap());
+            let mut dice = Dice(seed);
+            let mut bytes = schema.encode_framed(1, &[], json).unwrap();
             let at = 5 + dice.below(bytes.len() - 5);
             bytes[at] = dice.next().to_le_bytes()[0];
             let framed = Framed::split(&bytes, None).unwrap();

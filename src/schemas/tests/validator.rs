@@ -116,11 +116,9 @@ fn each_mode_and_strategy_gives_its_verdict() {
     use NameStrategy::{Record, Topic, TopicRecord};
     use ValidationMode::{Id, Off, Payload};
     let (_, core) = core(&["t-value", "p.A", "t-p.B"]);
-    let (first, second, broken) = (
-        b"\0\0\0\0\x07\0",
-        b"\0\0\0\0\x07\x02\x02",
-        b"\0\0\0\0\x07\0\x08\x01",
-    );
+    let first = b"\0\0\0\0\x07\0";
+    let second = b"\0\0\0\0\x07\x02\x02";
+    let broken = b"\0\0\0\0\x07\0\x08\x01";
     let long = [&first[..], &b"\x0a\0".repeat(20_000)].concat();
     let long_and_broken = [&long[..], b"\x0a"].concat();
     let guid = [1; 17];

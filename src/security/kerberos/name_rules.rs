@@ -75,7 +75,8 @@ impl NameRule {
 impl NameRules {
     pub(crate) fn parse(text: &str) -> Result<NameRules, String> {
         let grammar = Regex::new(GRAMMAR).expect("it is a constant");
-        let (mut rules, mut rest) = (Vec::new(), text.trim());
+        let mut rules = Vec::new();
+        let mut rest = text.trim();
         while !rest.is_empty() || rules.is_empty() {
             let found = grammar.captures(rest).ok_or_else(|| {
                 format!("{rest:?} is no rule; write DEFAULT or RULE:[n:format](pattern)s/from/to/")

@@ -183,7 +183,8 @@ const OAUTH: &str = "main.sasl=OAUTHBEARER security.oauth_issuer=i security.oaut
 
 #[test]
 fn only_a_signed_token_for_this_cluster_is_accepted() {
-    let (folder, issuer) = (Folder::new(), Issuer::new("k"));
+    let folder = Folder::new();
+    let issuer = Issuer::new("k");
     folder.write("keys", &issuer.set());
     let node = folder
         .load(&format!("{OAUTH} security.oauth_jwks_file=@keys"))
@@ -235,17 +236,18 @@ fn only_a_signed_token_for_this_cluster_is_accepted() {
 
 #[test]
 fn keys_are_fetched_and_fetched_again_for_an_unknown_one() {
-    let (folder, old, new) = (Folder::new(), Issuer::new("old"), Issuer::new("new"));
+    let folder = Folder::new();
+    let old = Issuer::new("old");
+    let new = Issuer::new("new");
     let https = folder.load(TLS).unwrap().listeners["main"]
         .tls
         .as_ref()
         .unwrap()
         .config();
-    let (listener, set) = (
-        TcpListener::bind("127.0.0.1:0").unwrap(),
-        Arc::new(Mutex::new(old.set())),
-    );
-    let (port, served) = (listener.local_addr().unwrap().port(), Arc::clone(&set));
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let set = Arc::new(Mutex::new(old.set()));
+    let port = listener.local_addr().unwrap().port();
+    let served = Arc::clone(&set);
     thread::spawn(move || {
         for socket in listener.incoming() {
             let connection = rustls::ServerConnection::new(Arc::clone(&https)).unwrap();

@@ -128,7 +128,8 @@ fn a_new_pair_is_tried_before_it_is_taken() {
     folder.save("stranger", &Authority::create().unwrap());
     folder.sign("node", "n", "ca", NAMED);
     let settings = format!("{NODES} cluster.address=localhost:1 cluster.tls_node_subjects=CN=n");
-    let (node, listener) = (folder.load(&settings).unwrap(), folder.load(TLS).unwrap());
+    let node = folder.load(&settings).unwrap();
+    let listener = folder.load(TLS).unwrap();
     let only = |usage| format!("{NAMED} extendedKeyUsage={usage}");
     // The last columns: the failures of a node and of a listener, and what a start says.
     for (name, issuer, extensions, failures, at_start) in [

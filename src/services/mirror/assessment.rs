@@ -212,7 +212,8 @@ impl Assessor<'_> {
     }
 
     fn quotas(&mut self) -> ChoresFound {
-        let (theirs, ours) = (self.source.client_quotas()?, self.local.client_quotas()?);
+        let theirs = self.source.client_quotas()?;
+        let ours = self.local.client_quotas()?;
         let brokers = count(
             self.source.describe_cluster()?.brokers.len() as u64,
             "broker",

@@ -180,7 +180,8 @@ impl Comparison<'_> {
 
     /// Where the mirror ends once it has what the source has now, or gets no further.
     fn await_end(&mut self, partition: &TopicPartition, source: &Range<Offset>) -> Result<Offset> {
-        let (mut end, mut advanced) = (Offset(0), Instant::now());
+        let mut end = Offset(0);
+        let mut advanced = Instant::now();
         while partition.index < self.topic.partition_count {
             let before = std::mem::replace(&mut end, bounds(self.local, partition, false)?.end);
             if end > before {
@@ -205,14 +206,13 @@ impl Comparison<'_> {
     ) -> Result<Option<String>> {
         // The mirror first, so that it cannot be ahead only because it was asked later.
         let mirror = bounds(self.local, partition, is_compacted)?;
-        let (end, source) = (
-            fork.unwrap_or(mirror.end),
-            bounds(self.source, partition, false)?,
-        );
+        let end = fork.unwrap_or(mirror.end);
+        let source = bounds(self.source, partition, false)?;
         if source.end < end {
             return Ok(Some(PullStop::Truncated(source.end..end).to_string()));
         }
-        let (common, mut found) = (source.start.max(mirror.start)..end, None);
+        let common = source.start.max(mirror.start)..end;
+        let mut found = None;
         if is_compacted && !common.is_empty() {
             // The tombstones of keys that were deleted after the switch may be gone.
             let may_lack_keys = fork.is_some() && is_cleaned(self.local, partition, end)?;
@@ -225,7 +225,8 @@ impl Comparison<'_> {
         } else if !common.is_empty() {
             found = self.batches(partition, common.clone())?;
         }
-        let (first, last) = (source.start.min(mirror.start), common.start.min(end).0 - 1);
+        let first = source.start.min(mirror.start);
+        let last = common.start.min(end).0 - 1;
         if first.0 <= last {
             let side = if first == source.start {
                 "source"
@@ -270,7 +271,8 @@ impl Comparison<'_> {
         may_lack_keys: bool,
     ) -> Result<Option<String>> {
         // A part of the keys that does not fit into memory is split in two.
-        let (mut parts, mut first) = (vec![(1_u64, 0_u64)], None);
+        let mut parts = vec![(1_u64, 0_u64)];
+        let mut first = None;
         while let Some(part @ (modulus, rest)) = parts.pop() {
             let end = bounds(self.local, partition, true)?.end;
             let ours = newest(

@@ -68,7 +68,8 @@ impl TopicCut {
             cut.ends.push(end.high_watermark.0);
             if end.has_transactions {
                 let own = copied.get(&TopicPartition::new(&*topic.name, index));
-                let (stable, copied) = (end.last_stable_offset.0, own.map_or(0, |it| it.0));
+                let stable = end.last_stable_offset.0;
+                let copied = own.map_or(0, |it| it.0);
                 cut.transactional
                     .insert(index, TransactionalEnd { stable, copied });
             }
@@ -122,7 +123,8 @@ impl TopicCut {
 impl GroupCut {
     pub(crate) fn new(tenant: Option<String>, id: String, positions: GroupPositions) -> GroupCut {
         let offsets = positions.into_iter().map(|(partition, one)| {
-            let (topic, epoch) = (partition.topic.to_string(), one.leader_epoch.map(|it| it.0));
+            let topic = partition.topic.to_string();
+            let epoch = one.leader_epoch.map(|it| it.0);
             let CommittedOffset { offset, metadata } = one.commit;
             (topic, partition.index, offset.0, epoch, metadata)
         });

@@ -86,7 +86,8 @@ fn naming_returns(
     local: &mut Client,
     other: &mut Client,
 ) -> Result<LinkSettings> {
-    let (selection, mut named) = (settings.selection()?, settings.clone());
+    let selection = settings.selection()?;
+    let mut named = settings.clone();
     let own: HashSet<_> = local
         .metadata(None)?
         .topics
@@ -121,7 +122,8 @@ pub(crate) fn returns(
     (link, selection): (&str, &Selection),
 ) -> Result<Vec<Return>> {
     let theirs = mirrors_at(other)?;
-    let (ours, view) = (latest(local, true)?, local.metadata(None)?);
+    let ours = latest(local, true)?;
+    let view = local.metadata(None)?;
     let mut found = Vec::new();
     for topic in theirs
         .topics
@@ -184,7 +186,8 @@ pub(crate) fn left_out(
     selection: &Selection,
     returning: &[Return],
 ) -> Result<Vec<String>> {
-    let (ours, view) = (latest(local, false)?, local.metadata(None)?);
+    let ours = latest(local, false)?;
+    let view = local.metadata(None)?;
     let mirrors = ours.topics.iter().filter(|one| one.state.is_mirror());
     let covered: HashSet<&str> = mirrors
         .map(|one| one.name.as_str())
@@ -324,13 +327,11 @@ impl Return {
                     aborted_by(other, partition, fork)
                 });
             let aborted = listed.map_or_else(|| open_at(local, partition, Offset(tail.cut)), Ok)?;
-            let (first, mut saved) = (
-                aborted
-                    .values()
-                    .copied()
-                    .fold(Offset(tail.cut), Offset::min),
-                0,
-            );
+            let first = aborted
+                .values()
+                .copied()
+                .fold(Offset(tail.cut), Offset::min);
+            let mut saved = 0;
             let mut write = |batch: &BatchView<'_>, record: &Record<'_>| {
                 let begun = batch
                     .producer_id()

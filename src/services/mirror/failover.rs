@@ -133,7 +133,8 @@ impl Failover<'_> {
     /// # Errors
     /// If a partition has no leader, or the folder cannot be written. Run it again then.
     pub fn run(&self, client: &mut Client) -> Result<SwitchReport> {
-        let (client, name) = (&mut across_tenants(client)?, self.name);
+        let client = &mut across_tenants(client)?;
+        let name = self.name;
         let mirrors = latest(client, false)?;
         chosen(&mirrors, name, self.topics)?;
         self.require_status(client)?;
@@ -410,10 +411,8 @@ fn report(
     let mirrors = latest(client, true)?;
     let all = topics_of(&mirrors, name).into_iter().map(|it| &*it.name);
     let unknown = unmatched(topics.unwrap_or_default(), all);
-    let (topics, options) = (
-        chosen(&mirrors, name, topics)?,
-        find(&mirrors, name).and_then(LinkOptions::of),
-    );
+    let topics = chosen(&mirrors, name, topics)?;
+    let options = find(&mirrors, name).and_then(LinkOptions::of);
     let settings = options.map_or_else(|_| LinkSettings::new(String::new()), |it| it.settings);
     let mut report = SwitchReport {
         partitions: Vec::new(),

@@ -124,7 +124,8 @@ fn lag_notes(there: &[Gap], here: &[Gap]) -> Vec<String> {
 
 /// The follower's thread. It runs on every node, and mostly waits.
 pub(crate) fn run(link: &Arc<ActiveLink>) {
-    let (mut local, mut follower) = (Local::new(&link.entry), None::<Follower>);
+    let mut local = Local::new(&link.entry);
+    let mut follower = None::<Follower>;
     while !link.is_over() {
         let outcome = match local.client().and_then(status::is_led_here) {
             Ok(true) => match follower.take().map_or_else(|| Follower::new(link), Ok) {
@@ -253,7 +254,8 @@ impl Follower {
             .as_ref()
             .filter(|(address, _)| *address == self.link.settings.source);
         self.source.ask(|client| {
-            let (view, topics) = (client.metadata(None)?, topics_of(mirrors, &self.link.name));
+            let view = client.metadata(None)?;
+            let topics = topics_of(mirrors, &self.link.name);
             identity::check(&view, topics, pinned.map(|(_, id)| &**id))?;
             Ok(view)
         })
@@ -371,7 +373,8 @@ impl Follower {
 
     /// Reads the ends of both sides, the source first, and works out the lag.
     fn measure(&mut self, survey: &mut Survey) -> Result<()> {
-        let (partitions, now_ms) = (survey.partitions(&survey.topics), now_ms());
+        let partitions = survey.partitions(&survey.topics);
+        let now_ms = now_ms();
         let (source_ends, source_gaps) = self.source.ask(|client| {
             let ends = schemas::covered_ends(client, &partitions);
             identity::confirm(client, &survey.view).map(|()| ends)

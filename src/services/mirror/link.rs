@@ -187,7 +187,8 @@ impl ActiveLink {
 
     /// Records a failure that another attempt may not have. It is logged once if it goes on.
     pub(crate) fn failed(&self, error: &MirrorError) {
-        let (now, mut trouble) = (Instant::now(), lock(&self.trouble));
+        let now = Instant::now();
+        let mut trouble = lock(&self.trouble);
         let going_on = trouble
             .take()
             .filter(|(_, last, _)| now - *last < TROUBLE_GAP);
@@ -209,7 +210,8 @@ impl ActiveLink {
     }
 
     pub(crate) fn set_metrics(&self) {
-        let (now_ms, mut records) = (now_ms(), 0);
+        let now_ms = now_ms();
+        let mut records = 0;
         let cut_age_ms = lock(&self.rewound_ms).map(|at_ms| now_ms - at_ms);
         let mut lag_ms = cut_age_ms.filter(|ms| *ms >= LAG_MS_MIN).unwrap_or(0);
         for slot in lock(&self.slots).values() {

@@ -233,7 +233,8 @@ pub(crate) fn chosen<'m>(
     name: &str,
     topics: Option<&str>,
 ) -> Result<Vec<&'m MirroredTopic>> {
-    let (pattern, mut found) = (Pattern::or_all(topics)?, topics_of(mirrors, name));
+    let pattern = Pattern::or_all(topics)?;
+    let mut found = topics_of(mirrors, name);
     if found.is_empty() {
         find(mirrors, name)?;
     }
@@ -387,7 +388,8 @@ pub fn preview(
     assesses: bool,
 ) -> Result<LinkPreview> {
     let client = &mut across_tenants(client)?;
-    let (selection, mirrors) = (settings.selection()?, latest(client, false)?);
+    let selection = settings.selection()?;
+    let mirrors = latest(client, false)?;
     let mut source = crate::source::connect(settings, &security.for_client()?)?;
     let view = source.metadata(None)?;
     identity::check(&view, topics_of(&mirrors, name), None)?;

@@ -97,7 +97,8 @@ impl LinkOptions {
     }
 
     fn store(&self, map: &mut BTreeMap<String, String>) {
-        let (mut rest, flag) = (self.clone(), |is_on: bool| is_on.then(|| "true".to_owned()));
+        let mut rest = self.clone();
+        let flag = |is_on: bool| is_on.then(|| "true".to_owned());
         for (key, value) in [
             (
                 TENANTS_KEY,
@@ -204,7 +205,8 @@ mod tests {
         );
         let options: LinkOptions = serde_json::from_str(golden).unwrap();
         assert_eq!(serde_json::to_string(&options).unwrap(), golden);
-        let (mut later, mut map) = (options.clone(), BTreeMap::new());
+        let mut later = options.clone();
+        let mut map = BTreeMap::new();
         (
             later.settings.tenants,
             later.settings.deletions,

@@ -135,7 +135,8 @@ pub(crate) fn unmatched<'n>(text: &str, topics: impl Iterator<Item = &'n str>) -
 
 /// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.
 fn parts(text: &str) -> Vec<&str> {
-    let (mut depth, mut is_escaped) = (0_usize, false);
+    let mut depth = 0_usize;
+    let mut is_escaped = false;
     let separates = |letter: char| {
         match letter {
             _ if std::mem::take(&mut is_escaped) => return false,

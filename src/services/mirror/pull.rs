@@ -124,7 +124,8 @@ impl Dispatcher {
             let Some(reason) = slot.state().stop.clone() else {
                 continue;
             };
-            let (topic, index) = (&*slot.partition.topic, slot.partition.index);
+            let topic = &*slot.partition.topic;
+            let index = slot.partition.index;
             // A topic that was deleted meanwhile may be back under the same name.
             let is_current = self.link.topics().iter().any(|one| one.id == slot.local_id);
             if is_current && stopped.insert(slot.local_id) {

@@ -139,7 +139,8 @@ fn state(
 }
 
 fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Result<LinkReport> {
-    let (options, topics) = (LinkOptions::of(link)?, topics_of(mirrors, &link.name));
+    let options = LinkOptions::of(link)?;
+    let topics = topics_of(mirrors, &link.name);
     let (status, unreadable) = match status::of_link(client, &link.name, options.created_ms) {
         Ok(None) if status::is_hidden(client) => {
             let reason = "the status cannot be read: that needs read on the topic _mirrors";

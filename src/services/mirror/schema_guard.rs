@@ -291,7 +291,8 @@ impl TenantGuard {
         (topic, topic_id): (&str, TopicId),
         mut ids: BTreeSet<i32>,
     ) -> Result<()> {
-        let (name, registries) = (registry_of(topic), &mut self.registries);
+        let name = registry_of(topic);
+        let registries = &mut self.registries;
         if self
             .refreshed
             .is_none_or(|at| at.elapsed() >= REFRESH_EVERY)

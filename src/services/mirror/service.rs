@@ -113,7 +113,8 @@ impl Supervisor {
             .as_ref()
             .is_some_and(|all| !unfinished(all).is_empty());
         if is_needed && !self.is_settling.swap(true, Ordering::Relaxed) {
-            let (mut local, is_settling) = (Local::new(&self.entry), Arc::clone(&self.is_settling));
+            let mut local = Local::new(&self.entry);
+            let is_settling = Arc::clone(&self.is_settling);
             let started = spawn("mirror-settle", move || {
                 std::thread::sleep(SETTLE_AFTER);
                 if let Err(error) = settle(&mut local) {
@@ -155,7 +156,8 @@ impl Supervisor {
     fn start(&self, link: &MirrorLink, options: &LinkOptions) -> Result<Arc<ActiveLink>> {
         let metrics = MirrorMetrics::new(&self.metrics, &link.name);
         let active = Arc::new(ActiveLink::new(link, options, (&self.entry, metrics))?);
-        let (pulled, followed) = (Arc::clone(&active), Arc::clone(&active));
+        let pulled = Arc::clone(&active);
+        let followed = Arc::clone(&active);
         let dispatcher = spawn("mirror-link", move || pull::dispatch(&pulled))?;
         active.dispatcher.get_or_init(|| dispatcher);
         spawn("mirror-follow", move || follow::run(&followed)).inspect_err(|_| active.end())?;
@@ -225,7 +227,8 @@ mod tests {
 
     #[test]
     fn a_panic_on_any_of_its_threads_restarts_the_service() {
-        let (metrics, (opens, opened)) = (Registry::new(), channel());
+        let metrics = Registry::new();
+        let (opens, opened) = channel();
         let node = Arc::new(FaultyNode(AtomicU32::new(0), opens));
         let _service = MirrorService::start(node, Arc::default(), metrics.clone()).unwrap();
         let restarted = "restarts_total{service=\"mirror\"} 2";

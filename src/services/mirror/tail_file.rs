@@ -66,7 +66,8 @@ impl<'a> TailFile<'a> {
         };
         out.into_inner()?.sync_all()?;
         // An earlier run may have saved records that retention or compaction has removed since.
-        let (bytes, earlier) = (self.partial.metadata()?.len(), self.path.metadata());
+        let bytes = self.partial.metadata()?.len();
+        let earlier = self.path.metadata();
         if earlier.is_ok_and(|earlier| earlier.len() > bytes) {
             std::fs::remove_file(&self.partial)?;
         } else {

@@ -270,7 +270,8 @@ pub(crate) fn name_risks(
             .or_default()
             .push(end);
     }
-    let (deadline, mut ahead) = (Instant::now() + SEARCH_TIME, BTreeSet::new());
+    let deadline = Instant::now() + SEARCH_TIME;
+    let mut ahead = BTreeSet::new();
     for own in by_tenant.values().filter(|own| own.len() > 1) {
         let lagging: Vec<_> = own.iter().filter(|end| end.lags()).collect();
         for end in own {

@@ -33,12 +33,14 @@ impl Catalog for Registry {
         id: SchemaId,
         fresh: bool,
     ) -> Pin<Box<dyn Future<Output = Result<Option<Registered>, RegistryUnavailable>> + Send>> {
-        let (registry, context) = (self.clone(), context.to_owned());
+        let registry = self.clone();
+        let context = context.to_owned();
         let place = Arc::clone(&self.workshop.arriving).try_acquire_owned();
         let task = place.map(|place| {
             self.workshop.runtime.spawn(async move {
                 let (tenant, own) = streambus_proto::tenant::split(&context).unzip();
-                let (service, own) = (registry.of_tenant(tenant), own.unwrap_or(&context));
+                let service = registry.of_tenant(tenant);
+                let own = own.unwrap_or(&context);
                 // From here on it waits among the requests of its tenant.
                 drop(place);
                 let finding = find(Arc::clone(&service), own.to_owned(), id, fresh);

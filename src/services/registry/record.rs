@@ -107,7 +107,8 @@ pub(crate) struct Content {
 impl Content {
     /// The GUID as this registry computes it. Another one may have stored another.
     pub(crate) fn hash(&self) -> Guid {
-        let (metadata, rule_set) = (self.metadata.as_ref(), self.rule_set.as_ref());
+        let metadata = self.metadata.as_ref();
+        let rule_set = self.rule_set.as_ref();
         Guid::of(&self.text, &self.references, metadata, rule_set)
     }
 
@@ -179,7 +180,8 @@ impl SchemaValue {
     /// Its content, and the hash of that.
     pub(crate) fn into_content(self) -> (Content, Guid) {
         let references = self.references.unwrap_or_default();
-        let (metadata, rule_set) = (self.metadata, self.rule_set);
+        let metadata = self.metadata;
+        let rule_set = self.rule_set;
         let hash = Guid::of(
             &self.schema,
             &references,

@@ -179,7 +179,8 @@ impl Options {
 pub(crate) fn unescaped(text: &str) -> Result<String> {
     let wrong =
         || Code::BadRequest.because(format!("{:?} is not percent-encoded UTF-8", short(text)));
-    let (mut bytes, mut rest) = (Vec::with_capacity(text.len()), text.bytes());
+    let mut bytes = Vec::with_capacity(text.len());
+    let mut rest = text.bytes();
     while let Some(byte) = rest.next() {
         if byte != b'%' {
             bytes.push(byte);

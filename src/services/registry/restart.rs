@@ -66,11 +66,9 @@ impl ServiceSlot {
         tenant: Option<&str>,
     ) -> (ServiceSlot, impl Future<Output = ()> + Send + use<>) {
         let slot = ServiceSlot(Arc::new(Mutex::new(workshop.service(tenant))));
-        let (own, workshop, tenant) = (
-            slot.clone(),
-            Arc::clone(workshop),
-            tenant.map(str::to_owned),
-        );
+        let own = slot.clone();
+        let workshop = Arc::clone(workshop);
+        let tenant = tenant.map(str::to_owned);
         let running = workshop.threads.clone().keep_running(move || {
             if own.get().fuse.check().is_err() {
                 *lock(&own.0) = workshop.service(tenant.as_deref());

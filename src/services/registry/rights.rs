@@ -322,10 +322,8 @@ fn described(change: &Change, request: &Request, answer: &Value) -> (&'static st
         ),
         Change::DeleteContext => ("delete_context", json!({})),
         Change::SetConfig(settings) => {
-            let (names, level) = (
-                settings.keys().collect::<Vec<_>>(),
-                settings.get("compatibilityLevel"),
-            );
+            let names = settings.keys().collect::<Vec<_>>();
+            let level = settings.get("compatibilityLevel");
             (
                 "alter_subject_settings",
                 json!({"settings": names, "compatibility": level}),

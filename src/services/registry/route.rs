@@ -94,7 +94,8 @@ fn unknown(method: &str, segments: &[&str], path: &str) -> RegistryError {
         return Code::NoSuchPath
             .because(format!("The registry has no path {path:?}; try /subjects"));
     }
-    let (others, method) = (others.join(" or "), short(method));
+    let others = others.join(" or ");
+    let method = short(method);
     Code::WrongMethod.because(format!("{path:?} takes {others}, not {method}"))
 }
 

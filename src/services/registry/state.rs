@@ -189,7 +189,8 @@ impl State {
 
     fn put_version(&mut self, subject: &str, number: i32, value: SchemaValue) {
         self.remove_version(subject, number);
-        let (id, is_deleted) = (value.id, value.deleted.unwrap_or(false));
+        let id = value.id;
+        let is_deleted = value.deleted.unwrap_or(false);
         let (content, hash) = value.into_content();
         let home = subject::context_of(subject);
         let shared = self

@@ -51,7 +51,8 @@ impl TenantServices {
 
     /// The registry of a tenant. It takes a lock, so a data core must not call it.
     pub(crate) fn of(self: &Arc<Self>, tenant: &str) -> Arc<Service> {
-        let (mut kept, used) = (self.kept(), Instant::now());
+        let mut kept = self.kept();
+        let used = Instant::now();
         if let Some(known) = kept.get_mut(tenant) {
             known.used = used;
             return known.service.get();
@@ -62,7 +63,8 @@ impl TenantServices {
             kept.remove(&oldest);
         }
         let (service, follow) = ServiceSlot::new(&self.workshop, Some(tenant));
-        let (all, id) = (Arc::clone(self), tenant.to_owned());
+        let all = Arc::clone(self);
+        let id = tenant.to_owned();
         let following = self.workshop.runtime.spawn(async move {
             let mut follow = std::pin::pin!(follow);
             loop {

@@ -89,7 +89,8 @@ impl Service {
         name: &str,
         work: impl FnOnce() -> T + Send + 'static,
     ) -> Result<JoinHandle<T>, ThreadRefused> {
-        let (service, name) = (self.clone(), name.to_owned());
+        let service = self.clone();
+        let name = name.to_owned();
         let builder = thread::Builder::new().name(name.clone());
         let started = builder.stack_size(self.stack_bytes).spawn(move || {
             service.adopt_thread();
@@ -156,7 +157,8 @@ impl Service {
         name: &str,
         work: impl FnOnce(StopSignal) + Send + 'static,
     ) -> Result<ServiceThread, ThreadRefused> {
-        let ((stopper, stop), (running, ended)) = (stop_pair(), stop_pair());
+        let (stopper, stop) = stop_pair();
+        let (running, ended) = stop_pair();
         self.spawn(name, move || {
             let _running = running;
             work(stop);

@@ -155,7 +155,8 @@ impl<R: StateRules> Store<R> {
     /// [`StoreError::Unavailable`].
     pub async fn catch_up(&self, deadline: Instant) -> Result<(), StoreError> {
         let ticket = self.tickets.fetch_add(1, Ordering::SeqCst);
-        let (retry, mut last) = (Retry::until(deadline.into_std()), None);
+        let retry = Retry::until(deadline.into_std());
+        let mut last = None;
         while Instant::now() < deadline {
             let Ok(mut reader) = timeout_at(deadline, self.reader.lock()).await else {
                 break;
@@ -163,7 +164,8 @@ impl<R: StateRules> Store<R> {
             if reader.served > ticket {
                 return Ok(());
             }
-            let (waiting, began) = (self.tickets.load(Ordering::SeqCst), Instant::now());
+            let waiting = self.tickets.load(Ordering::SeqCst);
+            let began = Instant::now();
             let outcome =
                 timeout_at(deadline, Box::pin(self.read_to_end(&mut reader.client))).await;
             if self.position().await.topic != TopicId::ZERO {
@@ -198,7 +200,8 @@ impl<R: StateRules> Store<R> {
             while self.position().await.topic == TopicId::ZERO {
                 self.topic_found.notified().await;
             }
-            let (before, began) = (self.position().await, Instant::now());
+            let before = self.position().await;
+            let began = Instant::now();
             if let Err(error) = Box::pin(self.follow_once(&mut client, wait)).await {
                 tracing::debug!(topic = R::TOPIC.name(), %error, "a service cannot read its state");
                 sleep(FOLLOWER_PAUSE).await;

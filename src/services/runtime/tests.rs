@@ -17,7 +17,9 @@ fn assert_counted(metrics: &Registry, what: &str, count: u32) {
 
 #[test]
 fn a_thread_starts_again_after_a_panic_under_a_lock_and_after_an_error() {
-    let (metrics, starts, (runs, running)) = (Registry::new(), Mutex::new(0), channel());
+    let metrics = Registry::new();
+    let starts = Mutex::new(0);
+    let (runs, running) = channel();
     let began = Instant::now();
     let thread = Service::new("test", &metrics).supervise("test", move |stop| {
         let mut starts = lock(&starts);
@@ -41,7 +43,9 @@ fn a_thread_starts_again_after_a_panic_under_a_lock_and_after_an_error() {
 
 #[test]
 fn a_task_starts_again_after_a_panic() {
-    let (metrics, (runs, running), mut starts) = (Registry::new(), channel(), 0);
+    let metrics = Registry::new();
+    let (runs, running) = channel();
+    let mut starts = 0;
     let service = Service::new("test", &metrics);
     let executor = service.executor("test", 1).unwrap();
     executor.handle().spawn(service.keep_running(move || {
@@ -68,10 +72,13 @@ fn neither_a_future_that_waits_nor_a_panic_takes_the_only_worker() {
         held_max: 1,
         waiting_max: usize::MAX,
     });
-    let (workers, tasks) = (workers.of(executor.handle().clone()), executor.handle());
-    let ((stopper, stop), (waits, waiting)) = (stop_pair(), channel());
+    let workers = workers.of(executor.handle().clone());
+    let tasks = executor.handle();
+    let (stopper, stop) = stop_pair();
+    let (waits, waiting) = channel();
     let start = |number| {
-        let (stop, waits) = (stop.clone(), waits.clone());
+        let stop = stop.clone();
+        let waits = waits.clone();
         tasks.spawn(workers.drive("a", async move {
             waits.send(()).unwrap();
             stop.wait().await;
@@ -91,7 +98,8 @@ fn neither_a_future_that_waits_nor_a_panic_takes_the_only_worker() {
 
 #[test]
 fn health_names_a_service_while_it_waits_for_its_restart() {
-    let (metrics, health) = (Registry::new(), Health::new(1));
+    let metrics = Registry::new();
+    let health = Health::new(1);
     let reason = || components(&health, &metrics)[4].reason.clone();
     let outage = Service::new("test", &metrics).outage(&"planned", PATIENCE);
     assert!(reason().unwrap().contains(": test;"));
@@ -102,7 +110,8 @@ fn health_names_a_service_while_it_waits_for_its_restart() {
 
 #[test]
 fn a_doorbell_wakes_a_thread_until_it_is_stopped() {
-    let (bell, (wakes, woken)) = (Arc::new(Doorbell::default()), channel());
+    let bell = Arc::new(Doorbell::default());
+    let (wakes, woken) = channel();
     let heard = Arc::clone(&bell);
     let thread = Service::new("test", &Registry::new()).supervise("test", move |stop| {
         while stop.block_on(heard.rung()).is_some() {
@@ -140,7 +149,8 @@ fn only_the_threads_of_services_are_exempt_from_the_abort() {
     }
     streambus_shards::abort_on_panic();
     let log = logs::start("error", logs::Format::Json).unwrap();
-    let (service, fail) = (Service::new("test", &Registry::new()), || panic!("planned"));
+    let service = Service::new("test", &Registry::new());
+    let fail = || panic!("planned");
     assert!(service.spawn("test", fail).unwrap().join().is_err());
     let executor = service.executor("test", 1).unwrap();
     let tasks = executor.handle();

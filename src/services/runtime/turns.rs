@@ -169,7 +169,8 @@ mod tests {
             held_max,
             waiting_max,
         });
-        let (mut tickets, mut grants) = (Vec::new(), String::new());
+        let mut tickets = Vec::new();
+        let mut grants = String::new();
         for event in events.chars() {
             let owner = event.to_lowercase().to_string();
             match event {

@@ -96,7 +96,8 @@ impl Workers {
         work: F,
     ) -> impl Future<Output = Result<T, WorkLost>> + Send + use<T, F> {
         let mut work: Pin<Box<dyn Future<Output = T> + Send>> = Box::pin(work);
-        let (workers, owner) = (self.clone(), owner.to_owned());
+        let workers = self.clone();
+        let owner = owner.to_owned();
         async move {
             let wakeup = Arc::new(Wakeup::default());
             loop {
@@ -125,7 +126,8 @@ fn poll_for_a_slice<T>(
     mut work: Pin<&mut (dyn Future<Output = T> + Send)>,
     wakeup: &Arc<Wakeup>,
 ) -> Option<T> {
-    let (began, waker) = (Instant::now(), Waker::from(Arc::clone(wakeup)));
+    let began = Instant::now();
+    let waker = Waker::from(Arc::clone(wakeup));
     loop {
         if let Poll::Ready(done) = work.as_mut().poll(&mut Context::from_waker(&waker)) {
             return Some(done);

@@ -76,7 +76,8 @@ impl Catalogue {
         // An append fails after the deadline, which ends the loop.
         loop {
             let snapshot = self.store.read().await;
-            let (stored, end) = (Arc::clone(&snapshot.state), snapshot.position);
+            let stored = Arc::clone(&snapshot.state);
+            let end = snapshot.position;
             drop(snapshot);
             let value = match decide(&stored)? {
                 Decision::Keep => return Ok(stored),
@@ -140,10 +141,8 @@ impl StateRules for QueryLog {
 }
 
 fn apply(stored: &mut Arc<Stored>, key: &[u8], value: Option<&[u8]>) {
-    let (stored, key) = (
-        Arc::make_mut(stored),
-        String::from_utf8_lossy(key).into_owned(),
-    );
+    let stored = Arc::make_mut(stored);
+    let key = String::from_utf8_lossy(key).into_owned();
     let Some(value) = value else {
         stored.remove(&key);
         return;

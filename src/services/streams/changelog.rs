@@ -92,7 +92,8 @@ pub(crate) async fn restore(
 ) -> Result<Option<Checkpoint>> {
     let range = Box::pin(client.log_range(changelog, Isolation::ReadUncommitted)).await?;
     let mut cursor = RangeCursor::new(changelog.clone(), range, Isolation::ReadCommitted);
-    let (mut checkpoint, mut failure) = (None, None);
+    let mut checkpoint = None;
+    let mut failure = None;
     while let Some(fetched) = Box::pin(client.read_next(&mut cursor)).await? {
         fetched.records(|_, record| {
             let key = record.key.unwrap_or_default();
@@ -138,7 +139,8 @@ pub(crate) async fn last_checkpoints(
                 .unwrap_or(0)
         };
         // Usually only its marker follows it.
-        let (mut end, mut length) = (at(&ends), 2_i64);
+        let mut end = at(&ends);
+        let mut length = 2_i64;
         while last.is_none() && end > at(&starts) {
             let start = (end - length).max(at(&starts));
             let cursor = RangeCursor::new(partition.clone(), Offset(start)..Offset(end), committed);

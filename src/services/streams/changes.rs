@@ -85,10 +85,8 @@ async fn checked(
     action: &QueryAction,
     notes: &mut Vec<String>,
 ) -> Result<QueryEdit> {
-    let (name, is_by_operator) = (
-        visitor.name_of(query),
-        query.owner.tenant != visitor.who.tenant,
-    );
+    let name = visitor.name_of(query);
+    let is_by_operator = query.owner.tenant != visitor.who.tenant;
     Ok(match *action {
         QueryAction::Pause if is_by_operator => {
             let binds_tenant = cluster_version(&mut visitor.client).await? >= OWNERSHIP_VERSION;

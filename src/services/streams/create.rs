@@ -60,7 +60,8 @@ pub(crate) fn within<T: PartialOrd + std::fmt::Display>(
     if range.contains(&value) {
         return Ok(value);
     }
-    let (least, most) = (range.start(), range.end());
+    let least = range.start();
+    let most = range.end();
     Err(RefusalKind::Invalid.because(format!("{what} is {value}; use {least} to {most}")))
 }
 
@@ -204,7 +205,8 @@ pub(crate) async fn key_schema(
         return Ok(None);
     };
     let schemas = TopicSchemas::of(service, visitor, sink).await?.of_keys();
-    let (latest, subject) = (schemas.latest_of_sink().await, &schemas.subject);
+    let latest = schemas.latest_of_sink().await;
+    let subject = &schemas.subject;
     match latest {
         Ok(Some(_)) if parts != 1 => Err(RefusalKind::Invalid.because(format!(
             "subject {subject} has a schema, and the query's key has {parts} values; name its \
@@ -297,7 +299,8 @@ async fn define(
     for topic in topics {
         let mut starts = Vec::new();
         if new.from_end {
-            let (end, committed) = (OffsetSpec::Latest, Isolation::ReadCommitted);
+            let end = OffsetSpec::Latest;
+            let committed = Isolation::ReadCommitted;
             starts = offsets_of(&mut visitor.client, topic, end, committed).await?;
         }
         sources.push(Source {
@@ -350,7 +353,8 @@ fn own_topics(
     let retention_ms = retention_ms.map_or_else(|| "-1".to_owned(), |ms| ms.to_string());
     let kept = [("retention.ms", &*retention_ms), ("retention.bytes", "-1")];
     let shuffle = [("cleanup.policy", "delete"), kept[0], kept[1], safe, LARGE];
-    let (mut topics, mut tasks) = (Vec::new(), 0);
+    let mut topics = Vec::new();
+    let mut tasks = 0;
     for (index, stage) in plan.stages.iter().enumerate() {
         let count = query.changelog_partitions(plan, index);
         topics.push(new_topic(&query.changelog_topic(index), count, &changelog));
@@ -396,7 +400,8 @@ pub(crate) async fn check_rights(
         }
     }
     for stage in 0..plan.stages.len() {
-        let (group, id) = (query.group(stage), query.transactional_id(stage, 0));
+        let group = query.group(stage);
+        let id = query.transactional_id(stage, 0);
         visitor
             .require(name, (Read, ResourceType::Group, &group))
             .await?;
@@ -432,7 +437,8 @@ async fn sink_schema(
     notes: &mut Vec<String>,
 ) -> Result<Option<i32>> {
     let schemas = TopicSchemas::of(service, visitor, sink).await?;
-    let (id, subject) = (schemas.latest_of_sink().await?, &schemas.subject);
+    let id = schemas.latest_of_sink().await?;
+    let subject = &schemas.subject;
     notes.extend(id.map(|id| format!("rows are written with schema {id} of {subject}")));
     Ok(id)
 }
@@ -445,7 +451,8 @@ async fn store(
     plan: &Outline,
     topics: &[NewTopic],
 ) -> Result<()> {
-    let (mut is_sent, mut created) = (false, Vec::new());
+    let mut is_sent = false;
+    let mut created = Vec::new();
     let stored = async {
         service.catalogue.prepare().await?;
         for topic in topics {

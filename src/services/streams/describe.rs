@@ -39,10 +39,8 @@ pub(crate) async fn list(
     if of_all_tenants {
         visitor.require_operator().await?;
     }
-    let (stored, is_admin) = (
-        service.catalogue.current().await?,
-        visitor.is_admin().await?,
-    );
+    let stored = service.catalogue.current().await?;
+    let is_admin = visitor.is_admin().await?;
     let who = &visitor.who;
     let queries: Vec<Arc<Definition>> = { stored.values().flatten() }
         .filter(|one| {
@@ -58,7 +56,8 @@ pub(crate) async fn list(
         .itself
         .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
         .await?;
-    let (mut summaries, deadline) = (Vec::new(), Instant::now() + LAGS_WITHIN[1]);
+    let mut summaries = Vec::new();
+    let deadline = Instant::now() + LAGS_WITHIN[1];
     for query in queries {
         // One query that can't be planned must not hide the others. Its description says why.
         let plan = service.sql.outline(&query).await.unwrap_or_default();
@@ -95,7 +94,8 @@ async fn lag_before(
     if plan.stages.is_empty() || service.is_suspended(query) || Instant::now() >= deadline {
         return None;
     }
-    let (reported, mut notes) = (ReportedTasks::new(), Vec::new());
+    let reported = ReportedTasks::new();
+    let mut notes = Vec::new();
     let asking = tasks(service, query, plan, &reported, &mut notes);
     timeout_at(deadline.min(Instant::now() + LAGS_WITHIN[0]), asking)
         .await
@@ -108,14 +108,12 @@ async fn lag_before(
 async fn source_facts(service: &Service, query: &Definition) -> Result<SourceFacts> {
     let mut facts = SourceFacts::default();
     if query.plan_version < streambus_sql::PLAN_VERSION && !service.is_suspended(query) {
-        let (stored, topics) = (
-            service.catalogue.current().await?,
-            query
-                .sources
-                .iter()
-                .map(|it| &*it.topic)
-                .collect::<Vec<_>>(),
-        );
+        let stored = service.catalogue.current().await?;
+        let topics = query
+            .sources
+            .iter()
+            .map(|it| &*it.topic)
+            .collect::<Vec<_>>();
         for topic in &topics {
             if !writers_of(service, &stored, &query.owner, topic)
                 .await?
@@ -316,7 +314,8 @@ async fn tasks(
         .connector(&query.owner)
         .connect_within(PATIENCE)
         .await?;
-    let (mut tasks, mut is_whole) = (Vec::new(), true);
+    let mut tasks = Vec::new();
+    let mut is_whole = true;
     for stage in 0..plan.stages.len() {
         let topic = match existing_topic(&mut client, &query.input_topic(plan, stage)).await {
             Ok(topic) => topic,
@@ -332,7 +331,8 @@ async fn tasks(
             Vec::new()
         });
         for (place, partition) in topic.partitions.keys().enumerate() {
-            let (at, lag) = ((stage, *partition), lags.get(place).copied());
+            let at = (stage, *partition);
+            let lag = lags.get(place).copied();
             tasks.push(task_of(at, &topic.name, lag, reported.get(&at).copied()));
         }
     }
@@ -385,7 +385,8 @@ async fn lags(
     let firsts = offsets_of(client, topic, Earliest, ReadUncommitted).await?;
     let ends = offsets_of(client, topic, Latest, ReadUncommitted).await?;
     let stable = offsets_of(client, topic, Latest, ReadCommitted).await?;
-    let (mut lags, mut is_empty) = (Vec::new(), true);
+    let mut lags = Vec::new();
+    let mut is_empty = true;
     let is_source = query.source(&topic.name).is_some();
     for (place, partition) in partitions_of(topic).enumerate() {
         let start = query.start(&topic.name, partition.index);
@@ -441,7 +442,9 @@ fn why(
     });
     let mut why: Vec<String> = of_workers.take(ERRORS_SHOWN_MAX).collect();
     let of_tasks = tasks.iter().filter_map(|task| {
-        let (topic, partition, error) = (&task.topic, task.partition, task.error.as_ref()?);
+        let topic = &task.topic;
+        let partition = task.partition;
+        let error = task.error.as_ref()?;
         Some(format!(
             "the task of {topic}-{partition} fails, and tries again: {error}"
         ))
@@ -479,7 +482,9 @@ fn why(
             && report.is_some_and(|(_, it)| it.phase == TaskPhase::Running && !it.is_at_end)
     });
     if let Some(task) = behind.max_by_key(|task| task.lag) {
-        let (topic, partition, lag) = (&task.topic, task.partition, task.lag.unwrap_or(0));
+        let topic = &task.topic;
+        let partition = task.partition;
+        let lag = task.lag.unwrap_or(0);
         why.push(format!(
             "it catches up: {} of {topic}-{partition} to go",
             count(lag, "offset")

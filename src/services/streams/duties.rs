@@ -98,9 +98,8 @@ async fn work(service: &Arc<Service>) {
                 && !service.is_suspended(query)
         });
         let kept = here.map(|query| {
-            let (key, start) = ((query.id.clone(), query.revision), || {
-                start(service, query, &name)
-            });
+            let key = (query.id.clone(), query.revision);
+            let start = || start(service, query, &name);
             running.remove_entry(&key).unwrap_or_else(|| (key, start()))
         });
         running = kept.collect();
@@ -113,7 +112,9 @@ async fn work(service: &Arc<Service>) {
 }
 
 fn start(service: &Arc<Service>, query: &Arc<Definition>, worker: &str) -> Stopper {
-    let (service, query, worker) = (Arc::clone(service), Arc::clone(query), worker.to_owned());
+    let service = Arc::clone(service);
+    let query = Arc::clone(query);
+    let worker = worker.to_owned();
     let taking_part = Box::pin(async move {
         let reason = service.sql.run(&query, &worker).await;
         tracing::warn!(query = query.name, reason, "a query is paused");

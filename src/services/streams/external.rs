@@ -107,7 +107,8 @@ impl ExternalWorker {
 
 /// Keeps asking for the login's queries. Without an answer, tasks go on with the last one.
 async fn follow(connector: Connector, owned: watch::Sender<Vec<Arc<Definition>>>) {
-    let (mut client, mut had_failed) = (None, false);
+    let mut client = None;
+    let mut had_failed = false;
     loop {
         let asked = Box::pin(ask_owned(&connector, &mut client)).await;
         match &asked {

@@ -47,7 +47,8 @@ impl ExternalFailures {
 
     /// Never returns. It has no timer while no task fails.
     pub(crate) async fn keep_counting(&self, sql: &SqlProcess) {
-        let (mut all, mut count) = (self.0.subscribe(), 0);
+        let mut all = self.0.subscribe();
+        let mut count = 0;
         while count > 0 || all.wait_for(|all| !all.is_empty()).await.is_ok() {
             count = self.count(Instant::now());
             sql.count_external_failures(count);
@@ -64,7 +65,8 @@ mod tests {
 
     #[test]
     fn a_task_counts_until_it_recovers_or_its_worker_falls_silent() {
-        let (failures, now) = (ExternalFailures::default(), Instant::now());
+        let failures = ExternalFailures::default();
+        let now = Instant::now();
         for (worker, is_external, task, wanted) in [
             ("node 1", false, json!({"phase": "failing"}), 0),
             ("a", true, json!({"is_rejecting": true}), 1),

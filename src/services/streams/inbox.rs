@@ -45,7 +45,8 @@ impl Inbox {
             self.bytes.extend_from_slice(bytes);
             self.bytes.len() - bytes.len()..self.bytes.len()
         };
-        let (first, headers) = (self.headers.len(), record.headers.iter());
+        let first = self.headers.len();
+        let headers = record.headers.iter();
         self.headers
             .extend(headers.map(|one| (place(one.key), one.value.map(&mut place))));
         self.records.push_back(WaitingRecord {
@@ -69,9 +70,8 @@ impl Inbox {
         &mut self,
         take: impl FnOnce(&TopicPartition, &streambus_sql::Record<'_>) -> Result<(), E>,
     ) -> Option<Result<(), E>> {
-        let (first, at) = (self.records.front()?, |place: &Place| {
-            &self.bytes[place.clone()]
-        });
+        let first = self.records.front()?;
+        let at = |place: &Place| &self.bytes[place.clone()];
         let headers = self.headers[first.headers.clone()].iter();
         let headers: Vec<_> = headers
             .map(|(key, value)| (at(key), value.as_ref().map(at)))

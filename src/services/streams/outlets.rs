@@ -144,7 +144,8 @@ impl SinkOutlet {
 
 impl Outlets {
     pub(crate) async fn open(client: &mut AsyncClient, spec: &TaskSpec) -> Result<Outlets> {
-        let (query, stages) = (&spec.run.query, spec.plan.stages());
+        let query = &spec.run.query;
+        let stages = spec.plan.stages();
         let changelog = existing_topic(client, &query.changelog_topic(spec.stage)).await?;
         // The count at the query's creation. More partitions, added by hand, must not move a task.
         let count = query
@@ -222,7 +223,9 @@ impl Outlets {
         if let Some(format) = self.sink.as_mut().and_then(|sink| sink.format.as_mut()) {
             format.is_current = false;
         }
-        let (now, mut state_key, mut slice) = (now_ms(), Vec::new(), Slice::begin());
+        let now = now_ms();
+        let mut state_key = Vec::new();
+        let mut slice = Slice::begin();
         for (number, emitted) in output.iter().enumerate() {
             // A look at the clock costs a tenth of a small record.
             let bytes = [emitted.key, emitted.value].map(|part| part.map_or(0, <[u8]>::len));
@@ -342,6 +345,7 @@ fn unwritable(why: &str, row: &Emitted<'_>) -> String {
     let shown = |bytes: &[u8]| {
         String::from_utf8_lossy(&bytes[..bytes.len().min(SHOWN_BYTES_MAX)]).into_owned()
     };
-    let (key, value) = (row.key.map(shown), row.value.map(shown));
+    let key = row.key.map(shown);
+    let value = row.value.map(shown);
     json!({"reason": "unwritable", "detail": why, "key": key, "value": value}).to_string()
 }

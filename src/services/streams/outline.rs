@@ -58,7 +58,8 @@ impl Explanation {
         statuses: Option<&[TaskStatus]>,
         sources: SourceFacts,
     ) -> Result<Explanation> {
-        let (plan, mut faults) = (query.plan()?, Vec::new());
+        let plan = query.plan()?;
+        let mut faults = Vec::new();
         let mut changes_keys = false;
         if query.plan_version < PLAN_VERSION {
             faults = match compile_here(&query.sql, PLAN_VERSION) {

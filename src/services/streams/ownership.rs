@@ -42,7 +42,8 @@ async fn with_passwords(
         users: Some(names.into()),
     };
     let reply = Box::pin(client.call_repeatable(None, &request)).await?;
-    let (answer, mut found) = (reply.read()?, BTreeSet::new());
+    let answer = reply.read()?;
+    let mut found = BTreeSet::new();
     ClientError::check("the users", answer.error_code, None)?;
     for user in &answer.results {
         if user.error_code != ErrorCode::ResourceNotFound.code() {
@@ -105,10 +106,8 @@ pub(crate) async fn new_owner(
             "a query acts as its owner, so only a super user or its tenant's admin gives it another",
         ));
     }
-    let (user, tenant) = (
-        user.strip_prefix(USER_PREFIX).unwrap_or(user),
-        query.owner.tenant.clone(),
-    );
+    let user = user.strip_prefix(USER_PREFIX).unwrap_or(user);
+    let tenant = query.owner.tenant.clone();
     let own_name = split(user).map_or(Some(user), |(id, own)| {
         (tenant.as_deref() == Some(id)).then_some(own)
     });
@@ -144,7 +143,8 @@ pub(crate) async fn new_owner(
 
 /// Never returns. Without queries it only waits for the first.
 pub(crate) async fn keep_watching(service: &Service) {
-    let (mut stored, mut watch) = (service.catalogue.stored.subscribe(), OwnerWatch::default());
+    let mut stored = service.catalogue.stored.subscribe();
+    let mut watch = OwnerWatch::default();
     loop {
         let queries: Vec<_> = stored
             .borrow_and_update()
@@ -180,7 +180,8 @@ impl OwnerWatch {
         };
         let logins = queries.iter().map(|query| query.owner.login()).collect();
         let found = with_passwords(&mut client, logins).await?;
-        let (mut unmarked, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut unmarked = Vec::new();
+        let mut seen = BTreeSet::new();
         for query in queries {
             let which = (query.id.clone(), query.revision);
             if found.contains(&query.owner.login()) {
@@ -190,10 +191,8 @@ impl OwnerWatch {
                 && (query.owner_has_password || self.had_password.contains(&which))
                 && !has_password(&mut client, &query.owner).await?
             {
-                let (which, reason) = (
-                    (&*query.name, &*query.id, query.revision),
-                    owner_is_deleted(query),
-                );
+                let which = (&*query.name, &*query.id, query.revision);
+                let reason = owner_is_deleted(query);
                 crate::changes::halt(service, &query.owner, which, &reason).await?;
                 tracing::warn!(query = query.name, reason, "a query is paused");
             }

@@ -82,10 +82,8 @@ impl RecoveryCall {
 }
 
 fn call<T: DeserializeOwned>(client: &mut Client, call: RecoveryCall) -> Result<T> {
-    let (call, deadline) = (
-        ServiceCall::Recovery(call),
-        std::time::Instant::now() + Duration::from_mins(1),
-    );
+    let call = ServiceCall::Recovery(call);
+    let deadline = std::time::Instant::now() + Duration::from_mins(1);
     loop {
         match ask(client, &call) {
             Err(error)
@@ -216,7 +214,8 @@ async fn exported(
     visitor: &mut Visitor,
     after: &str,
 ) -> Result<Option<ExportedQuery>> {
-    let (stored, after) = (service.catalogue.current().await?, key_of(after));
+    let stored = service.catalogue.current().await?;
+    let after = key_of(after);
     let query: &Arc<Definition> = match stored.iter().find(|(key, _)| **key > after) {
         None => return Ok(None),
         Some((_, Some(query))) => query,
@@ -226,9 +225,8 @@ async fn exported(
             )));
         }
     };
-    let (plan, named) = (service.sql.outline(query).await?, |name: String| {
-        query.owner.stored_name(&name)
-    });
+    let plan = service.sql.outline(query).await?;
+    let named = |name: String| query.owner.stored_name(&name);
     let sink = plan.sink.clone().unwrap_or_default();
     let outputs = query
         .own_topics(&plan)

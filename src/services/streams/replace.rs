@@ -34,13 +34,11 @@ impl Replacement {
         }
         visitor.require_name(&old.name).await?;
         let visitor = &mut service.visitor(&old.owner.caller()).await?;
-        let (plan, mut new) = (
-            service.sql.outline(old).await?,
-            Definition {
-                sql: sql.to_owned(),
-                ..old.clone()
-            },
-        );
+        let plan = service.sql.outline(old).await?;
+        let mut new = Definition {
+            sql: sql.to_owned(),
+            ..old.clone()
+        };
         // Without state, nothing binds it to its version.
         if plan.stages.len() == 1 {
             new.plan_version = plan_version(visitor).await?;

@@ -108,7 +108,9 @@ pub(crate) type KeyedReport = (String, Vec<u8>);
 pub(crate) async fn keep_appending(service: Connector, mut waiting: Receiver<KeyedReport>) {
     let mut client = None;
     while let Some(first) = waiting.recv().await {
-        let (mut batch, mut next, mut bytes) = (BatchBuilder::new(Codec::None), Some(first), 0);
+        let mut batch = BatchBuilder::new(Codec::None);
+        let mut next = Some(first);
+        let mut bytes = 0;
         while let Some((key, value)) = next {
             batch.push(&NewRecord {
                 timestamp: now_ms(),

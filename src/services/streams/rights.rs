@@ -74,7 +74,8 @@ impl Visitor {
         if self.decide(right, false).await? {
             return Ok(());
         }
-        let ((operation, kind, name), own) = (right, prefix(query));
+        let (operation, kind, name) = right;
+        let own = prefix(query);
         let user = self.who.user.escape_debug();
         let remedy = if name.starts_with(&own) {
             format!(

@@ -54,14 +54,16 @@ impl QueryRun {
         &self,
         work: F,
     ) -> impl Future<Output = Result<F::Output, Panicked>> + use<F> {
-        let (owner, suspect) = (&self.query.owner, Suspect::tasks_of(&self.query));
+        let owner = &self.query.owner;
+        let suspect = Suspect::tasks_of(&self.query);
         self.workshop.thread().run(owner, suspect, work)
     }
 }
 
 /// Takes part in a query until the signal.
 pub(crate) async fn run(run: QueryRun, stop: StopSignal) {
-    let (run, mut members) = (Arc::new(run), JoinSet::new());
+    let run = Arc::new(run);
+    let mut members = JoinSet::new();
     let query = Arc::clone(&run.query);
     let planned = run.in_turns(async move { query.plan() }).await;
     match planned.unwrap_or_else(|panicked| Err(panicked.into())) {
@@ -159,7 +161,8 @@ fn start(
     surveyor: Option<SharedSurveyor>,
     tasks: &mut JoinSet<()>,
 ) -> Stopper {
-    let (number, (stopper, stop)) = (run.board.add(stage, input.index), stop_pair());
+    let number = run.board.add(stage, input.index);
+    let (stopper, stop) = stop_pair();
     let spec = TaskSpec {
         run: Arc::clone(run),
         plan: plan.clone(),
@@ -169,7 +172,8 @@ fn start(
         number,
     };
     run.workshop.tasks.fetch_add(1, Ordering::Relaxed);
-    let (running, run) = (run.in_turns(task::run(spec, stop)), Arc::clone(run));
+    let running = run.in_turns(task::run(spec, stop));
+    let run = Arc::clone(run);
     tasks.spawn(async move {
         if running.await.is_err() {
             run.board.halt(MET_A_BUG.to_owned());
@@ -182,7 +186,8 @@ fn start(
 
 /// Deletes what the tasks have read of shuffle topics, and notices a source that was replaced.
 async fn keep_tidy(run: Arc<QueryRun>, plan: Plan, stop: StopSignal) {
-    let (mut client, mut deleted) = (None, BTreeMap::new());
+    let mut client = None;
+    let mut deleted = BTreeMap::new();
     let tidying = async {
         loop {
             sleep(TIDY_EVERY).await;

@@ -95,7 +95,9 @@ pub(crate) async fn reading_schema(
     (partition, offset): (&TopicPartition, i64),
     id: SchemaId,
 ) -> Result<Result<Schema, String>> {
-    let (topic, began, mut pause) = (&*partition.topic, Instant::now(), PAUSES[0]);
+    let topic = &*partition.topic;
+    let began = Instant::now();
+    let mut pause = PAUSES[0];
     // Small binary numbers begin like id 0, which no schema will get.
     let record = (!matches!(id, SchemaId::Number(..=0))).then_some((partition.index, offset));
     let mut found = loop {
@@ -294,7 +296,8 @@ impl<'a> TopicSchemas<'a> {
         let Some((_, newest)) = choices.iter().max() else {
             return Ok(());
         };
-        let (chosen, mut ids) = (self.with_subject(newest), Vec::new());
+        let chosen = self.with_subject(newest);
+        let mut ids = Vec::new();
         for number in chosen
             .version_numbers()
             .await?
@@ -325,7 +328,8 @@ impl<'a> TopicSchemas<'a> {
 
     /// The subjects of values that have a schema, as far as the caller may read them.
     async fn subjects_of(&self, id: &str) -> Result<Vec<String>> {
-        let (mut number, mut context) = (id.to_owned(), context_of(&self.subject).to_owned());
+        let mut number = id.to_owned();
+        let mut context = context_of(&self.subject).to_owned();
         if id.parse::<i32>().is_err() {
             let path = format!("/schemas/guids/{}/ids", escaped(id));
             let found = self.get(path).await?.unwrap_or_default();
@@ -346,7 +350,8 @@ impl<'a> TopicSchemas<'a> {
     /// The answer for [`fetch_versions`].
     pub(crate) async fn versions(&self, known: Option<i32>) -> Result<Vec<(i32, SchemaTexts)>> {
         let numbers = self.version_numbers().await?;
-        let (mut found, mut bytes) = (Vec::new(), 0);
+        let mut found = Vec::new();
+        let mut bytes = 0;
         for number in numbers.into_iter().rev().take(VERSIONS_MAX) {
             let Some(id) = self.id_of(&number.to_string()).await? else {
                 continue;
@@ -387,7 +392,8 @@ impl<'a> TopicSchemas<'a> {
             return Ok(None);
         };
         let text = |found: &Value| found["schema"].as_str().unwrap_or_default().to_owned();
-        let (first, mut known) = (references(&self.subject, &found), HashMap::new());
+        let first = references(&self.subject, &found);
+        let mut known = HashMap::new();
         // The walk does not wait, so it begins again after each schema that it lacked.
         let others = loop {
             let fetch = |one: &Reference| {
@@ -399,7 +405,8 @@ impl<'a> TopicSchemas<'a> {
                 Err(Unresolved::Refused(error)) => return Err(error.into()),
                 Err(Unresolved::Missing(one)) => one,
             };
-            let (subject, version) = (escaped(&one.subject), one.version);
+            let subject = escaped(&one.subject);
+            let version = one.version;
             let path = format!("/subjects/{subject}/versions/{version}?deleted=true");
             let Some(other) = self.get(path).await? else {
                 return Ok(None);

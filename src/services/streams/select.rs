@@ -127,8 +127,10 @@ impl Select {
             .await?
             .1
             .sightings(None);
-        let (mut counts, mut open) = (Vec::new(), BTreeMap::new());
-        let (mut held_back, deadline) = (Vec::new(), Instant::now() + COMMITS_WITHIN);
+        let mut counts = Vec::new();
+        let mut open = BTreeMap::new();
+        let mut held_back = Vec::new();
+        let deadline = Instant::now() + COMMITS_WITHIN;
         for topic in &topics {
             counts.push((&*topic.name, partition_count(topic)));
             let committed = Isolation::ReadCommitted;
@@ -139,7 +141,8 @@ impl Select {
             };
             let firsts = offsets_of(client, topic, OffsetSpec::Earliest, committed).await?;
             for (place, partition) in partitions_of(topic).enumerate() {
-                let (first, end) = (Offset(firsts[place]), Offset(ends[place]));
+                let first = Offset(firsts[place]);
+                let end = Offset(ends[place]);
                 let range = match extent {
                     Extent::Stored if first >= end => continue,
                     Extent::Stored if plan.described_topic().is_some() => {
@@ -184,7 +187,8 @@ impl Select {
     }
 
     async fn find_writers(&mut self, client: &mut AsyncClient) -> Result<()> {
-        let (plan, began) = (&self.plan, Instant::now());
+        let plan = &self.plan;
+        let began = Instant::now();
         for (stage, spec) in plan.stages().iter().enumerate() {
             let Some(surveyor) = Surveyor::shared(plan, stage, None) else {
                 continue;
@@ -347,7 +351,8 @@ impl Select {
             }
             Box::pin(self.confirm_quiet(asker)).await;
         }
-        let (began, now) = (Instant::now(), now_ms());
+        let began = Instant::now();
+        let now = now_ms();
         while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
             match (self.step(now), self.inbox.first()) {
                 (Ok(()), _) if began.elapsed() >= slice => break,
@@ -391,7 +396,8 @@ impl Select {
     }
 
     fn step(&mut self, now: i64) -> Result<(), Halt> {
-        let (engine, output) = (&mut self.engine, &mut self.output);
+        let engine = &mut self.engine;
+        let output = &mut self.output;
         if engine.is_busy() {
             return engine.resume(output);
         }

@@ -139,7 +139,8 @@ impl Queries {
         });
         let (calls, pending) = mpsc::channel(WAITING_MAX);
         thread.handle().spawn(Arc::clone(&service).serve(pending));
-        let (shared, runs_tasks) = (Arc::clone(&service), settings.queries.threads > 0);
+        let shared = Arc::clone(&service);
+        let runs_tasks = settings.queries.threads > 0;
         thread.handle().spawn(threads.keep_running(move || {
             let service = Arc::clone(&shared);
             async move {
@@ -212,7 +213,8 @@ impl Service {
     async fn serve(self: Arc<Self>, mut pending: mpsc::Receiver<PendingCall>) {
         let turns = Turns::new(TURNS);
         while let Some((caller, body, answer)) = pending.recv().await {
-            let (turns, service) = (turns.clone(), Arc::clone(&self));
+            let turns = turns.clone();
+            let service = Arc::clone(&self);
             let work = tokio::spawn(async move {
                 let waiting = turns.take(caller.principal.tenant().unwrap_or_default());
                 let Ok(Ok(_turn)) = timeout(ANSWER_WITHIN / 2, waiting).await else {
@@ -276,7 +278,8 @@ Err(_) => Err(RefusalKind::Unavailable.because(
                 reason,
             } => as_json(changes::halt(self, &who, (&name, &id, revision), &reason).await),
             call => {
-                let (visitor, change) = (&mut self.visitor(caller).await?, call.change());
+                let visitor = &mut self.visitor(caller).await?;
+                let change = call.change();
                 if change.is_some() {
                     visitor.admit_change().await?;
                 }

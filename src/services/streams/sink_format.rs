@@ -183,7 +183,8 @@ pub(crate) async fn latest_schemas(
     visitor: &mut Visitor,
     topics: Vec<&str>,
 ) -> Result<Vec<TopicSchema>> {
-    let (mut schemas, mut bytes) = (Vec::new(), 0);
+    let mut schemas = Vec::new();
+    let mut bytes = 0;
     for topic in topics {
         let subject = TopicSchemas::of(service, visitor, topic).await?;
         let latest = match subject.latest().await {

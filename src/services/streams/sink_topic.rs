@@ -36,7 +36,8 @@ pub(crate) async fn new_sink(
         .itself
         .connect_as(ALL_TENANTS_CLIENT, PATIENCE)
         .await?;
-    let (mut sources, mut defaults) = (Vec::new(), TopicSettings::new());
+    let mut sources = Vec::new();
+    let mut defaults = TopicSettings::new();
     for source in &query.sources {
         let stored = query.owner.stored_name(&source.topic);
         if sources.is_empty() {

@@ -87,7 +87,8 @@ impl SlicedThread {
             .max_blocking_threads(1)
             .build();
         let runtime = runtime.map_err(|error| refused(&error))?;
-        let (mailbox, (stopper, stop)) = (Arc::<Mailbox>::default(), stop_pair());
+        let mailbox = Arc::<Mailbox>::default();
+        let (stopper, stop) = stop_pair();
         let turns = give_turns(Arc::clone(&mailbox), trail);
         let started = service.spawn(name, move || runtime.block_on(stop.unless_set(turns)));
         started.map_err(|error| refused(&error))?;
@@ -104,7 +105,8 @@ impl SlicedThread {
         suspect: Suspect,
         work: F,
     ) -> impl Future<Output = Result<F::Output, Panicked>> + use<F> {
-        let ((done, result), work) = (oneshot::channel(), catch_async(work));
+        let (done, result) = oneshot::channel();
+        let work = catch_async(work);
         lock(&self.mailbox.new).push(SlicedWork {
             tenant: owner.tenant.as_deref().unwrap_or_default().into(),
             suspect,
@@ -116,7 +118,9 @@ impl SlicedThread {
 }
 
 async fn give_turns(mailbox: Arc<Mailbox>, trail: Option<Arc<Trail>>) {
-    let (mut all, mut rota, mut count) = (HashMap::new(), Rota::default(), 0);
+    let mut all = HashMap::new();
+    let mut rota = Rota::default();
+    let mut count = 0;
     loop {
         for work in lock(&mailbox.new).drain(..) {
             count += 1;

@@ -45,7 +45,8 @@ pub(crate) async fn stop_tasks(service: &Service, query: &Definition) -> Result<
 async fn fence_tasks(service: &Service, query: &Definition) -> Result<()> {
     let plan = service.sql.outline(query).await?;
     let connector = service.itself_within(query.owner.tenant.as_deref());
-    let (mut client, deadline) = (connector.connect().await?, Instant::now() + LEAVE_WITHIN);
+    let mut client = connector.connect().await?;
+    let deadline = Instant::now() + LEAVE_WITHIN;
     for stage in 0..plan.stages.len() {
         // A task that stops by itself commits its work, and logs no error.
         while has_members(&mut client, &query.group(stage)).await? && Instant::now() < deadline {

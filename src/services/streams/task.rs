@@ -87,7 +87,8 @@ pub(crate) async fn run(spec: TaskSpec, stop: StopSignal) {
                 return board.halt(error.message);
             }
             if error.message != logged {
-                let (query, input) = (&query.name, &spec.input);
+                let query = &query.name;
+                let input = &spec.input;
                 tracing::warn!(query, %input, %error, "a task failed, and begins again");
                 logged.clone_from(&error.message);
             }
@@ -128,8 +129,10 @@ pub(crate) fn check_source(query: &Definition, topic: &Topic) -> Result<()> {
 }
 
 async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
-    let (query, connector) = (&spec.run.query, &spec.run.connector);
-    let (mut reader, mut writer) = (connector.connect().await?, connector.connect().await?);
+    let query = &spec.run.query;
+    let connector = &spec.run.connector;
+    let mut reader = connector.connect().await?;
+    let mut writer = connector.connect().await?;
     let topic = existing_topic(&mut reader, &spec.input.topic).await?;
     check_source(query, &topic)?;
     let mut outlets = Box::pin(Outlets::open(&mut reader, spec)).await?;
@@ -150,10 +153,8 @@ async fn attempt(spec: &TaskSpec, stop: &StopSignal) -> Result<()> {
     if outlets.takes_typed_keys() {
         engine.write_typed_keys();
     }
-    let (id, config) = (
-        query.transactional_id(spec.stage, spec.input.index),
-        outlets.producer_config(),
-    );
+    let id = query.transactional_id(spec.stage, spec.input.index);
+    let config = outlets.producer_config();
     // A task that has lost its partition must not fence the next owner.
     let initializing = Box::pin(writer.transactional_producer(&id, TRANSACTION_TIMEOUT, config));
     let Some(mut producer) = stop.unless_set(initializing).await.transpose()? else {
@@ -180,7 +181,8 @@ async fn find_position(
     engine: &mut Task,
 ) -> Result<(Checkpoint, Option<QueryError>)> {
     let TopicPartition { topic, index } = &spec.input;
-    let (board, _turn) = (&spec.run.board, spec.run.restoring.acquire().await);
+    let board = &spec.run.board;
+    let _turn = spec.run.restoring.acquire().await;
     if !may_run(client, &spec.run.query).await? {
         // The worker stops the task when it hears of the pause, or of a later change.
         std::future::pending::<()>().await;
@@ -207,7 +209,8 @@ async fn find_position(
     });
     let mut pause = None;
     if checkpoint.offset < first {
-        let (from, to) = (checkpoint.offset, first - 1);
+        let from = checkpoint.offset;
+        let to = first - 1;
         let lost = format!(
             "offsets {from} to {to} of {} were deleted before the query read them",
             spec.input

@@ -28,7 +28,8 @@ pub(crate) fn with_queries(stored: &Stored) -> BTreeSet<String> {
 
 /// Keeps [`Service::suspended`] up to date.
 pub(crate) async fn keep_watching(service: &Service) {
-    let (mut stored, mut client) = (service.catalogue.stored.subscribe(), None);
+    let mut stored = service.catalogue.stored.subscribe();
+    let mut client = None;
     loop {
         let tenants = with_queries(&stored.borrow_and_update());
         service.suspended.send_if_modified(|known| {

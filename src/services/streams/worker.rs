@@ -158,7 +158,8 @@ impl Worker {
             None => Arc::new(Workshop::open(&self.config, self.trail.as_ref())?),
         };
         self.workshop = Some(Arc::clone(&workshop));
-        let (board, (stopper, stop)) = (Arc::<Board>::default(), stop_pair());
+        let board = Arc::<Board>::default();
+        let (stopper, stop) = stop_pair();
         let run = QueryRun {
             query: Arc::clone(query),
             connector,
@@ -181,9 +182,11 @@ impl Worker {
             return figures;
         };
         figures.counts = std::mem::take(&mut workshop.counts());
-        let (mut states, mut memories) = (Vec::new(), Vec::new());
+        let mut states = Vec::new();
+        let mut memories = Vec::new();
         for joined in self.joined.values() {
-            let (postings, mut size) = (joined.board.lock(), 0);
+            let postings = joined.board.lock();
+            let mut size = 0;
             for task in postings.tasks.values() {
                 figures.tasks[task.counted_phase() as usize] += 1;
                 size += task.status.state_bytes;

@@ -47,7 +47,8 @@ fn is_offered(suite: &str) -> bool {
 impl Importer {
     pub(super) fn listeners(&mut self) {
         let mut list = |key: &str| self.take([key]).map(|(_, value)| value);
-        let (all, advertised) = (list("listeners"), list("advertised.listeners"));
+        let all = list("listeners");
+        let advertised = list("advertised.listeners");
         let protocols = list(PROTOCOLS).unwrap_or_default().to_lowercase();
         let all = all.unwrap_or_else(|| self.old_listener(&["host.name"], &["port"]));
         let advertised = advertised.unwrap_or_else(|| self.old_advertised_listener());
@@ -115,7 +116,8 @@ impl Importer {
 
     /// Kafka 2 obeys these keys also beside `listeners`.
     fn old_advertised_listener(&mut self) -> String {
-        let (host, port) = ("advertised.host.name", "advertised.port");
+        let host = "advertised.host.name";
+        let port = "advertised.port";
         if self.given.contains_key(host) || self.given.contains_key(port) {
             self.old_listener(&[host, "host.name"], &[port, "port"])
         } else {

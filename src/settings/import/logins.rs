@@ -79,7 +79,8 @@ impl Importer {
         let admits_anybody = !has_acls || super_users.split(';').any(|it| it == "User:ANONYMOUS");
         let admits_a_name = !has_acls || !super_users.is_empty();
         let listeners = self.done.settings.keys().filter(|(_, key)| *key == "port");
-        let (mut has_passwords, mut has_other_way) = (false, false);
+        let mut has_passwords = false;
+        let mut has_other_way = false;
         for (listener, _) in listeners {
             let mechanisms = list_items(value(listener, "sasl").unwrap_or_default());
             for mechanism in &mechanisms {

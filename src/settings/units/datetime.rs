@@ -125,7 +125,8 @@ mod tests {
             let [hours, minutes, ..] = bytes[..] else {
                 return;
             };
-            let (hours, minutes) = (i64::from(hours % 24), i64::from(minutes % 60));
+            let hours = i64::from(hours % 24);
+            let minutes = i64::from(minutes % 60);
             let expected = 951_868_800_000 - (hours * 60 + minutes) * 60_000;
             for (time, colon) in [("", ""), ("T00:00", ":"), (" 00:00:00 ", "")] {
                 let text = format!("2000-03-01{time}+{hours:02}{colon}{minutes:02}");

@@ -32,17 +32,16 @@ fn run(sql: &str, folder: &Path) -> Result<Value, Box<dyn Error>> {
         .into_iter()
         .map(|topic| (topic, PARTITIONS))
         .collect();
-    let (mut local, mut out) = (
-        Local::new(&plan, &topics, true, 1 << 30)?,
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &topics, true, 1 << 30)?;
+    let mut out = Output::default();
     for (topic, _) in topics {
         for (offset, line) in (0..).zip(std::fs::read_to_string(folder.join(topic))?.lines()) {
             let [partition, timestamp, key, value] = line.splitn(4, '\t').collect::<Vec<_>>()[..]
             else {
                 return Err(format!("line {offset} of {topic} lacks a column").into());
             };
-            let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+            let key = Some(key.as_bytes());
+            let value = Some(value.as_bytes());
             let record = Record {
                 offset,
                 timestamp_ms: timestamp.parse()?,

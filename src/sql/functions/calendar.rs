@@ -82,7 +82,8 @@ pub(super) const TABLE: &[Function] = &[
         checked(counted(&a[0], TimeForm::Micros)?)
     }),
     strict("date_trunc datetrunc", (2, 2), |a| {
-        let (unit, at) = (a[0].text(), a[1].timestamp()?);
+        let unit = a[0].text();
+        let at = a[1].timestamp()?;
         let Some(months) = months_in(&unit) else {
             return bucket(&a[1], length_of(&unit)?);
         };
@@ -93,7 +94,9 @@ pub(super) const TABLE: &[Function] = &[
             .on_clock_of(&a[1]))
     }),
     strict("date_diff datediff", (3, 3), |a| {
-        let (unit, from, to) = (a[0].text(), a[1].timestamp()?, a[2].timestamp()?);
+        let unit = a[0].text();
+        let from = a[1].timestamp()?;
+        let to = a[2].timestamp()?;
         Ok(Value::Int(match months_in(&unit) {
             Some(months) => {
                 let index = |(year, month, _)| (year * 12_i64 + month - 1_i64) / months;
@@ -222,8 +225,10 @@ fn part_of_duration(name: &str, micros: i64) -> Outcome {
 fn format(at: i64, pattern: &str) -> Outcome {
     let (year, month, day) = time::civil(at);
     let (hour, minute, second, micros) = time::time_of_day(at);
-    let (month_name, day_name) = (MONTHS[size(month - 1)], DAYS[size(weekday(at))]);
-    let (mut out, mut letters) = (String::new(), pattern.chars());
+    let month_name = MONTHS[size(month - 1)];
+    let day_name = DAYS[size(weekday(at))];
+    let mut out = String::new();
+    let mut letters = pattern.chars();
     while let Some(letter) = letters.next() {
         if letter != '%' {
             out.push(letter);
@@ -259,8 +264,12 @@ fn format(at: i64, pattern: &str) -> Outcome {
 }
 
 fn scan(mut text: &str, pattern: &str) -> Option<i64> {
-    let (text, mut letters) = (&mut text, pattern.chars());
-    let (mut year, mut month, mut day, mut micros) = (1900, 1, 1, 0_i64);
+    let text = &mut text;
+    let mut letters = pattern.chars();
+    let mut year = 1900;
+    let mut month = 1;
+    let mut day = 1;
+    let mut micros = 0_i64;
     let below = |text: &mut &str, bound| time::take_digits(text, 2).filter(|n| *n < bound);
     while let Some(letter) = letters.next() {
         if letter != '%' {

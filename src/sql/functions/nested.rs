@@ -72,7 +72,8 @@ fn extract(from: &Value<'_>, path: &Value<'_>, as_text: bool) -> Outcome {
         Value::Text(text) => json::parse_checked(text)?,
         other => other.view(),
     };
-    let (path, mut found) = (path.text(), Vec::new());
+    let path = path.text();
+    let mut found = Vec::new();
     let steps = match steps(&path) {
         Some(steps) => steps,
         None if edition::is_typed() => {

@@ -85,7 +85,8 @@ impl Pattern {
     }
 
     fn replace(&self, text: &str, with: &str, times: usize) -> Result<String, Failure> {
-        let (mut out, mut done) = (String::new(), 0);
+        let mut out = String::new();
+        let mut done = 0;
         for groups in self.regex.captures_iter(text).take(times) {
             let whole = groups.get_match();
             out.push_str(&text[done..whole.start()]);

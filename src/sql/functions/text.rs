@@ -138,7 +138,8 @@ fn substring(args: &[Value<'_>]) -> Outcome {
 }
 
 fn end(args: &[Value<'_>], is_left: bool) -> Outcome {
-    let (text, wanted) = (args[0].text(), args[1].integer()?);
+    let text = args[0].text();
+    let wanted = args[1].integer()?;
     let all = text.chars().count();
     let kept = if wanted < 0 {
         all.saturating_sub(size(wanted.saturating_neg()))
@@ -153,16 +154,16 @@ fn end(args: &[Value<'_>], is_left: bool) -> Outcome {
 }
 
 fn pad(args: &[Value<'_>], is_left: bool) -> Outcome {
-    let (text, width, filler) = (args[0].text(), size(args[1].integer()?), args[2].text());
+    let text = args[0].text();
+    let width = size(args[1].integer()?);
+    let filler = args[2].text();
     check_length(width)?;
     let missing = width.saturating_sub(text.chars().count());
     if missing > 0 && filler.is_empty() {
         return Err("the padding is empty".to_owned());
     }
-    let (text, filler) = (
-        text.chars().take(width),
-        filler.chars().cycle().take(missing),
-    );
+    let text = text.chars().take(width);
+    let filler = filler.chars().cycle().take(missing);
     let padded: String = if is_left {
         filler.chain(text).collect()
     } else {
@@ -172,13 +173,16 @@ fn pad(args: &[Value<'_>], is_left: bool) -> Outcome {
 }
 
 fn repeat(args: &[Value<'_>]) -> Outcome {
-    let (text, times) = (args[0].text(), size(args[1].integer()?));
+    let text = args[0].text();
+    let times = size(args[1].integer()?);
     check_length(text.len().saturating_mul(times))?;
     Ok(text.repeat(times).into())
 }
 
 fn replace(args: &[Value<'_>]) -> Outcome {
-    let (text, old, new) = (args[0].text(), args[1].text(), args[2].text());
+    let text = args[0].text();
+    let old = args[1].text();
+    let new = args[2].text();
     if old.is_empty() {
         return Ok(text.into_owned().into());
     }
@@ -199,7 +203,8 @@ fn parts<'a>(text: &'a str, separator: &str) -> impl Iterator<Item = &'a str> {
 }
 
 fn split_part(args: &[Value<'_>]) -> Outcome {
-    let (text, place) = (args[0].text(), args[2].integer()?);
+    let text = args[0].text();
+    let place = args[2].integer()?;
     let separator = args[1].text();
     let index = if place < 0 {
         parts(&text, &separator)

@@ -227,7 +227,8 @@ impl Binder<'_> {
         value: Expr,
         ties: &[Expr],
     ) -> Planned<(Fold, Expr)> {
-        let (mut order, mut needed) = (self.order(called.order)?, Vec::new());
+        let mut order = self.order(called.order)?;
+        let mut needed = Vec::new();
         if let Some(by) = called.args.get(1) {
             let by = self.bind(by)?;
             needed.push(self.copy(&by)?);

@@ -172,7 +172,8 @@ impl<'a> Binder<'a> {
                 pattern,
                 escape_char,
             } => {
-                let (value, like) = (self.bind(expr)?, self.constant_text(pattern)?);
+                let value = self.bind(expr)?;
+                let like = self.constant_text(pattern)?;
                 let escape = escape_char.as_ref().map(|ast| self.constant_text(ast));
                 let escape = escape.transpose()?.and_then(|text| text.chars().next());
                 let regex = Pattern::of_like(&like, escape, matches!(ast, Ast::ILike { .. }));
@@ -330,10 +331,8 @@ impl<'a> Binder<'a> {
         let mut tables = self.relation.tables.iter();
         let table = tables
             .find(|table| names.len() > 1 && table.alias.eq_ignore_ascii_case(&names[0].value));
-        let (name, rest) = (
-            &names[usize::from(table.is_some())],
-            &names[1 + usize::from(table.is_some())..],
-        );
+        let name = &names[usize::from(table.is_some())];
+        let rest = &names[1 + usize::from(table.is_some())..];
         let is_quoted = name.quote_style.is_some();
         let found = match table {
             Some(table) => relation::resolve(std::slice::from_ref(table), &name.value, is_quoted),
@@ -342,7 +341,8 @@ impl<'a> Binder<'a> {
         if self.select_list.is_empty() {
             self.spelled.push(name.value.clone());
         }
-        let (at, shown) = (name.span.start, brief(&name.value));
+        let at = name.span.start;
+        let shown = brief(&name.value);
         let expr = match found {
             Ok(expr) => expr,
             Err(Unresolved::OtherCase(rival)) => return refuse_other_case(at, &name.value, &rival),
@@ -398,7 +398,8 @@ impl<'a> Binder<'a> {
 
     /// A column of `USING`, or a bound of the window of a join.
     fn shared(&self, name: &str) -> Option<&Expr> {
-        let (shared, tables) = (&self.relation.shared, &self.relation.tables);
+        let shared = &self.relation.shared;
+        let tables = &self.relation.tables;
         let columns = shared
             .iter()
             .chain(tables.iter().flat_map(|it| &it.columns));
@@ -408,7 +409,8 @@ impl<'a> Binder<'a> {
     }
 
     fn unqualified(&mut self, name: &str, is_quoted: bool) -> Result<Expr, Unresolved> {
-        let (tables, shared) = (&self.relation.tables, self.shared(name));
+        let tables = &self.relation.tables;
+        let shared = self.shared(name);
         let field = shared
             .cloned()
             .map_or_else(|| relation::resolve(tables, name, is_quoted), Ok);

@@ -292,7 +292,8 @@ impl Binder<'_> {
 
     fn at_time_zone(&mut self, time: &Ast, zone: &Ast) -> Planned<Expr> {
         require_typed(self.at, "AT TIME ZONE")?;
-        let (value, name) = (self.bind(time)?, self.constant_text(zone)?);
+        let value = self.bind(time)?;
+        let name = self.constant_text(zone)?;
         // `x AT TIME ZONE 'UTC' AT TIME ZONE zone` is the idiom for a time without an offset.
         let takes_local = is_without_zone(time).unwrap_or(name.eq_ignore_ascii_case("utc"));
         let zone = Zone::new(&name, takes_local).or_else(|why| refuse(self.at, why))?;

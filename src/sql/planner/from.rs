@@ -182,7 +182,8 @@ impl Planner {
                 slide,
             });
         }
-        let (start, end) = (Expr::Leaf(Leaf::WindowStart), Expr::Leaf(Leaf::WindowEnd));
+        let start = Expr::Leaf(Leaf::WindowStart);
+        let end = Expr::Leaf(Leaf::WindowEnd);
         let bounds = [
             named("window_start", start.clone()),
             named("window_end", end.clone()),
@@ -190,7 +191,8 @@ impl Planner {
         let columns = &mut relation.tables[0].columns;
         columns.retain(|column| bounds.iter().all(|bound| bound.label != column.label));
         columns.extend(bounds);
-        let (starts, ends) = (vec![start], vec![end]);
+        let starts = vec![start];
+        let ends = vec![end];
         relation.window = Some(Window {
             starts,
             ends,
@@ -212,7 +214,8 @@ fn slide_and_size(binder: &mut Binder<'_>, lengths: &[&Ast], at: Location) -> Pl
         ),
     });
     let lengths = lengths.collect::<Planned<Vec<i64>>>()?;
-    let (slide, size) = (lengths[0], lengths[lengths.len() - 1]);
+    let slide = lengths[0];
+    let size = lengths[lengths.len() - 1];
     if slide > size || size / slide > WINDOWS_A_ROW_MAX {
         return refuse(
             at,

@@ -185,11 +185,13 @@ impl Planner {
 
 /// The rows of an aggregating stage, still without names.
 fn groups(stage: usize, grouping: Grouping) -> Relation {
-    let (start, end) = (Expr::Leaf(Leaf::GroupStart), Expr::Leaf(Leaf::GroupEnd));
+    let start = Expr::Leaf(Leaf::GroupStart);
+    let end = Expr::Leaf(Leaf::GroupEnd);
     let (times, window) = match grouping {
         Grouping::Window(length) => {
             let times = vec![(end.clone(), 0), (start.clone(), length)];
-            let (starts, ends) = (vec![start], vec![end]);
+            let starts = vec![start];
+            let ends = vec![end];
             (
                 times,
                 Some(Window {

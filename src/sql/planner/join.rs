@@ -366,7 +366,8 @@ fn time_bound(condition: &Expr) -> Option<TimeBound> {
         Comparison::AtLeast => (&args[1], &args[0], 0),
         _ => return None,
     };
-    let ((small, added), (large, allowed)) = (without_interval(small), without_interval(large));
+    let (small, added) = without_interval(small);
+    let (large, allowed) = without_interval(large);
     // The condition is `small - large <= slack`.
     let tick = if edition::is_typed() { 1 } else { 1000 };
     let slack = i128::from(allowed.unwrap_or(0) - added.unwrap_or(0)) * 1000 - gap * tick;

@@ -238,7 +238,8 @@ fn is_quoted(name: &ast::ObjectName) -> bool {
 
 /// Refuses a name that has a [`relation::rival`].
 fn refuse_other_case<T>(at: Location, name: &str, rival: &str) -> Planned<T> {
-    let (name, rival) = (brief(name), brief(rival));
+    let name = brief(name);
+    let rival = brief(rival);
     refuse(
         at,
         format!(

@@ -46,7 +46,8 @@ pub(super) fn has_analytic(expr: &Expr) -> bool {
 
 impl Binder<'_> {
     pub(super) fn analytic(&mut self, called: &Call<'_>, over: &WindowType) -> Planned<Expr> {
-        let (at, Call { name, args, .. }) = (self.at, called);
+        let at = self.at;
+        let Call { name, args, .. } = called;
         require_typed(at, "OVER")?;
         if !self.allows_aggregates {
             return refuse(
@@ -55,10 +56,8 @@ impl Binder<'_> {
             );
         }
         let spec = self.window_spec(over)?;
-        let (keys, order) = (
-            self.bind_all(&spec.partition_by)?,
-            self.order(&spec.order_by)?,
-        );
+        let keys = self.bind_all(&spec.partition_by)?;
+        let order = self.order(&spec.order_by)?;
         let mut default = None;
         let (analytic, arg) = match (&**name, fold_named(name)) {
             ("row_number", _) if args.is_empty() && called.is_plain() => {
@@ -165,10 +164,8 @@ impl Binder<'_> {
             Preceding(ast) => ast.as_ref().map(|ast| self.constant(ast)).transpose(),
             WindowFrameBound::Following(_) => refuse(self.at, FRAMES),
         };
-        let (from, to) = (
-            distance(&frame.start_bound)?,
-            distance(frame.end_bound.as_ref().unwrap_or(&CurrentRow))?,
-        );
+        let from = distance(&frame.start_bound)?;
+        let to = distance(frame.end_bound.as_ref().unwrap_or(&CurrentRow))?;
         Ok(match (frame.units, from, to) {
             (WindowFrameUnits::Rows, None, Some(Value::Int(to @ 0..=1))) => {
                 Analytic::Rows(fold, None, to.cast_unsigned())
@@ -216,10 +213,8 @@ impl Planner {
                 })
                 .collect();
             let (scope, timing) = self.scope(&input, &mut keys, &all[own[0]], at)?;
-            let (peers, broken) = (
-                order.len(),
-                ties.iter().map(|tie| (tie.clone(), Direction::default())),
-            );
+            let peers = order.len();
+            let broken = ties.iter().map(|tie| (tie.clone(), Direction::default()));
             let (mut columns, order): (Vec<_>, _) = order.into_iter().chain(broken).unzip();
             columns.extend(own.iter().map(|it| all[*it].arg.clone()));
             let calls = own.iter().map(|it| all[*it].analytic).collect();

@@ -84,7 +84,8 @@ pub(super) fn parse(text: &str) -> Planned<Statement> {
     let parser = Parser::new(&Syntax).with_recursion_limit(NESTING_MAX);
     let parser = &mut parser.with_tokens_with_locations(tokens);
     let failed = |error, parser: &Parser<'_>| syntax_error(&error, parser, end);
-    let (mut sink, mut names) = (None, Vec::new());
+    let mut sink = None;
+    let mut names = Vec::new();
     if parser.parse_keywords(&[Keyword::INSERT, Keyword::INTO]) {
         let name = parser
             .parse_object_name(false)
@@ -306,7 +307,8 @@ fn syntax_error(error: &ParserError, parser: &Parser<'_>, end: Location) -> SqlE
 
 /// Removes each `WITH (name = value, ...)`.
 fn take_options(tokens: &mut Vec<TokenWithSpan>) -> Planned<(Options, Location)> {
-    let (mut options, mut at) = (Options::default(), START);
+    let mut options = Options::default();
+    let mut at = START;
     let opens = |pair: &[TokenWithSpan]| {
         keyword(&pair[0]) == Keyword::WITH && pair[1].token == Token::LParen
     };
@@ -387,7 +389,8 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
         .iter()
         .filter(|token| keyword(token) != Keyword::INTERVAL);
     let text = words.map(plain).collect::<Vec<_>>().join(" ");
-    let (at, name) = (name.span.start, plain(name).to_ascii_lowercase());
+    let at = name.span.start;
+    let name = plain(name).to_ascii_lowercase();
     let option = match name.as_str() {
         "lateness" => &mut options.lateness,
         "idle_timeout" => &mut options.idle_timeout,
@@ -443,7 +446,9 @@ fn set_option(options: &mut Options, name: &TokenWithSpan, value: &[TokenWithSpa
 
 /// Splits off the statements that a `;` has ended. Returns them and the rest of the text.
 pub fn split_statements(text: &str) -> (Vec<&str>, &str) {
-    let (mut statements, mut start, mut at) = (Vec::new(), 0, 0);
+    let mut statements = Vec::new();
+    let mut start = 0;
+    let mut at = 0;
     let mut has_words = false;
     while let Some(rest) = text.as_bytes().get(at..).filter(|rest| !rest.is_empty()) {
         let (opener, closer) = match rest {

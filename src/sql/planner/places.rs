@@ -125,7 +125,8 @@ impl Planner {
             }
             // Each side must have a name of its own select list. Any other may be in only one.
             (Expr::Leaf(Leaf::Either(both)), [left, right]) if !self.is_selected(stage, both) => {
-                let ((left, name), (right, other)) = (of_side(0, left)?, of_side(1, right)?);
+                let (left, name) = of_side(0, left)?;
+                let (right, other) = of_side(1, right)?;
                 (name == other).then(|| (Expr::Leaf(Leaf::Either(Box::new([left, right]))), name))
             }
             _ => None,
@@ -179,7 +180,8 @@ impl Planner {
 
     /// The same for an expression that passes one of several others on.
     fn places_of_choices(&self, stage: usize, object: &Expr) -> Option<Vec<Place>> {
-        let (inputs, args) = (&self.stages[stage].inputs, object.children());
+        let inputs = &self.stages[stage].inputs;
+        let args = object.children();
         match object {
             Expr::Leaf(Leaf::Upstream(side, inner)) => self.places(inputs[*side], inner),
             Expr::Leaf(Leaf::Either(_)) => self.places_of_all(inputs.iter().copied().zip(args)),

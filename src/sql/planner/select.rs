@@ -180,10 +180,8 @@ impl Planner {
         select: &ast::Select,
         order: &[ast::OrderByExpr],
     ) -> Planned<Selection> {
-        let (at, ties) = (
-            select.select_token.0.span.start,
-            self.tie_breakers(relation.stage),
-        );
+        let at = select.select_token.0.span.start;
+        let ties = self.tie_breakers(relation.stage);
         let mut binder = Binder::new(relation, &mut self.nodes, at);
         (binder.ties, binder.named_windows) = (ties, &select.named_window);
         let mut selection = binder.selection(select, order)?;
@@ -244,7 +242,8 @@ fn can_fail(expr: &Expr) -> bool {
 impl Binder<'_> {
     fn selection(mut self, select: &ast::Select, order: &[ast::OrderByExpr]) -> Planned<Selection> {
         self.allows_aggregates = true;
-        let (mut columns, mut places) = (Vec::new(), Vec::new());
+        let mut columns = Vec::new();
+        let mut places = Vec::new();
         for item in &select.projection {
             self.item(item, &mut columns)?;
             let ast = match item {

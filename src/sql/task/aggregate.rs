@@ -123,7 +123,9 @@ impl Keyed<'_> {
     ) -> Option<()> {
         let mut partial = Reader(partial);
         let mut all = accumulators(aggregates, &mut partial)?;
-        let (mut flag, mut first, mut due) = (0, time, due);
+        let mut flag = 0;
+        let mut first = time;
+        let mut due = due;
         if let Some(entry) = self.store.get(key) {
             let mut old = Reader(&entry.value);
             (flag, first, due) = (old.byte()?, old.time()?, due.max(entry.due));
@@ -165,7 +167,8 @@ impl Keyed<'_> {
         state: &[u8],
         (start, end): (i64, i64),
     ) -> Option<Vec<Value<'b>>> {
-        let (mut keys, mut results) = (Reader(key).values()?, results(aggregates, state)?);
+        let mut keys = Reader(key).values()?;
+        let mut results = results(aggregates, state)?;
         for (index, aggregate) in aggregates.iter().enumerate() {
             if let Fold::Quantile {
                 fraction,

@@ -56,7 +56,8 @@ impl Keyed<'_> {
 
     /// The state keeps the values that the row was ordered by, to notice one that should have won.
     fn pass_once(&mut self, order: &[Direction], key: &[u8], time: i64, row: &[u8]) -> Option<()> {
-        let (name, columns) = (Shelf::Group.key(&[key]), Reader(row).after(order.len())?);
+        let name = Shelf::Group.key(&[key]);
+        let columns = Reader(row).after(order.len())?;
         let Some(kept) = self.store.get(&name).filter(|entry| time <= entry.due) else {
             self.store.put(
                 &name,

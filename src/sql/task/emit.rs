@@ -97,7 +97,8 @@ impl Emitter {
             Err(_) if !self.accepts(stage, row)? => return Ok(false),
             Err(failure) => return Err(failure.into()),
         };
-        let (mut start, mut result) = (time::floor(at, windows.slide), Ok(false));
+        let mut start = time::floor(at, windows.slide);
+        let mut result = Ok(false);
         while start + windows.size > at {
             (row[0], row[1]) = (
                 Value::Timestamp(start),
@@ -186,7 +187,8 @@ impl Emitter {
             check_row(self.key.len() + self.value.len())?;
         }
         work::build(self.key.len() + self.value.len())?;
-        let (side, is_deletion) = (shuffle.side, origin.is_deletion);
+        let side = shuffle.side;
+        let is_deletion = origin.is_deletion;
         self.announce_tags(shuffle, out);
         let parcel = Parcel {
             side,

@@ -145,23 +145,17 @@ impl<'a> Series<'a> {
         time: ExactTime,
         rank: u64,
     ) -> Option<Vec<Value<'static>>> {
-        let (calls, mut arguments) = (
-            &self.over.calls,
-            Reader(Reader(row).after(self.over.order.len())?),
-        );
-        let (mut own, before) = (
-            vec![Accumulator::default(); calls.len()],
-            self.totals.clone(),
-        );
+        let calls = &self.over.calls;
+        let mut arguments = Reader(Reader(row).after(self.over.order.len())?);
+        let mut own = vec![Accumulator::default(); calls.len()];
+        let before = self.totals.clone();
         for (index, call) in calls.iter().enumerate() {
-            let (value, target) = (
-                arguments.value()?,
-                if is_moving(call) {
-                    &mut own
-                } else {
-                    &mut self.totals
-                },
-            );
+            let value = arguments.value()?;
+            let target = if is_moving(call) {
+                &mut own
+            } else {
+                &mut self.totals
+            };
             target[index].add(call.fold(), (!value.is_null()).into(), &value);
         }
         self.next += 1;
@@ -193,7 +187,8 @@ impl<'a> Series<'a> {
             self.next.is_multiple_of(width(*level)) && self.next - width(*level) >= self.first
         };
         for level in (0..LEVELS).take_while(is_complete) {
-            let (from, mut value) = (self.next - width(level), Vec::new());
+            let from = self.next - width(level);
+            let mut value = Vec::new();
             codec::put_int(time.micros, &mut value);
             codec::put_count(time.nanos.into(), &mut value);
             for (index, accumulator) in node.iter_mut().enumerate() {
@@ -238,7 +233,8 @@ impl<'a> Series<'a> {
 
     /// The number of the first row that is not before `time`.
     fn first_since(&self, store: &Store, time: ExactTime) -> Option<u64> {
-        let (mut low, mut high) = (self.first, self.next);
+        let mut low = self.first;
+        let mut high = self.next;
         while low < high {
             let middle = low.midpoint(high);
             if Reader(&store.get(&self.name(0, middle))?.value).exact_time()? < time {

@@ -31,10 +31,8 @@ impl Keyed<'_> {
             0 => (Shelf::Left, Shelf::Right, time.plus(low), time.plus(high)),
             _ => (Shelf::Right, Shelf::Left, time.plus(-high), time.plus(-low)),
         };
-        let (from, to) = (
-            self.timed_key(other, key, first, &[]),
-            self.timed_key(other, key, last, &[0xff; 8]),
-        );
+        let from = self.timed_key(other, key, first, &[]);
+        let to = self.timed_key(other, key, last, &[0xff; 8]);
         let cursor = self.joining.take();
         let mut has_matched = cursor.as_ref().is_some_and(|it| it.has_matched);
         let from = cursor.as_ref().map_or(&from[..], |it| &it.next[..]);
@@ -77,7 +75,8 @@ impl Keyed<'_> {
 
     /// Copies as many rows as a step can take. Also returns the key of the next one.
     fn partners(&self, from: &[u8], to: &[u8]) -> (Vec<Partner>, Option<Key>) {
-        let (mut partners, mut cost) = (Vec::new(), 0);
+        let mut partners = Vec::new();
+        let mut cost = 0;
         for (name, entry) in self.store.range(from, to) {
             if cost >= work::STEP_BYTES {
                 return (partners, Some(Key::clone(name)));

@@ -138,7 +138,8 @@ impl Keyed<'_> {
             && let Some(key) = self.changed.pop_first()
         {
             let entry = self.store.get(&key)?;
-            let (due, mut value) = (entry.due, entry.value.clone());
+            let due = entry.due;
+            let mut value = entry.value.clone();
             let is_visible = u8::from(self.emit_update(&key, &value)?);
             if value[0] != is_visible {
                 value[0] = is_visible;

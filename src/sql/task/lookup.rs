@@ -46,10 +46,8 @@ impl Keyed<'_> {
             ..
         } = parcel;
         let time = parcel.exact_time();
-        let (prefix, name) = (
-            Shelf::Right.key(&[key]),
-            self.timed_key(Shelf::Right, key, time, &[]),
-        );
+        let prefix = Shelf::Right.key(&[key]);
+        let name = self.timed_key(Shelf::Right, key, time, &[]);
         Reader(payload).after(join.ties)?;
         if let Some(rival) = self.store.get(&name) {
             let order = vec![Direction::default(); join.ties];

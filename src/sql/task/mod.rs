@@ -272,7 +272,8 @@ impl Task {
             return Ok(());
         }
         self.release(out)?;
-        let (bytes, bytes_max) = (self.store.bytes(), self.config.state_bytes_max);
+        let bytes = self.store.bytes();
+        let bytes_max = self.config.state_bytes_max;
         let message = record
             .value
             .and_then(|value| Message::decode(value, self.stage().inputs.len()));
@@ -325,7 +326,8 @@ impl Task {
     /// # Errors
     /// [`Halt::Busy`] if there may be more. A commit may come between two calls.
     pub fn release(&mut self, out: &mut Output) -> Result<(), Halt> {
-        let (step, mut is_due) = (Step::begin(), self.has_backlog());
+        let step = Step::begin();
+        let mut is_due = self.has_backlog();
         while is_due {
             let watermark = self.clock.watermark;
             self.is_corrupt |= self.keyed(out).advance(watermark).is_none();
@@ -374,7 +376,8 @@ impl Task {
     pub fn flush(&mut self, now_ms: i64, is_at_end: bool, out: &mut Output) -> Result<(), Halt> {
         assert!(!self.is_within_record(), "a commit holds whole records");
         let operator = &self.plan.stages()[self.config.stage].operator;
-        let (step, timeout) = (Step::begin(), self.plan.0.options.idle_timeout());
+        let step = Step::begin();
+        let timeout = self.plan.0.options.idle_timeout();
         if self.clock.tick(now_ms, timeout, operator) {
             self.backlog = Backlog::Due;
             self.release(out)?;

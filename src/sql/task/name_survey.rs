@@ -205,7 +205,8 @@ impl NameSurvey {
 
     /// The value and the key, as far as a name is sought in them.
     fn decode(&self, record: &Record<'_>) -> Option<[Value<'static>; 2]> {
-        let (contents, mut row) = (self.decoder.decode(record).ok()?, Vec::new());
+        let contents = self.decoder.decode(record).ok()?;
+        let mut row = Vec::new();
         let filled = self
             .decoder
             .fill(&self.reader, (record, 0), &contents, &mut row);
@@ -302,7 +303,8 @@ impl NameSurvey {
     /// The first name that is wrong.
     pub fn verdict(&self) -> Result<bool, NameError> {
         for sought in self.missing() {
-            let (used, findings) = (self.used(sought), &sought.findings);
+            let used = self.used(sought);
+            let findings = &sought.findings;
             let is_lacking = |it: &Finding| it.seen.has(Sighting::LACKING);
             if let Some(first) = findings.iter().position(is_lacking)
                 && (sought.is_urgent || findings.iter().all(is_lacking))

@@ -97,7 +97,8 @@ impl Output {
             self.bytes.extend_from_slice(bytes);
             self.bytes.len() - bytes.len()..self.bytes.len()
         };
-        let (key, value) = (key.map(&mut place), value.map(&mut place));
+        let key = key.map(&mut place);
+        let value = value.map(&mut place);
         self.items.push(Item {
             to,
             key,

@@ -41,7 +41,8 @@ impl Keyed<'_> {
     fn prune(&mut self, over: &Over, batch: &[u8], top: usize) {
         let mut rows: Vec<_> = self.store.under(batch).take(PRUNED_ROWS_MAX).collect();
         rows.sort_by(|one, two| order_rows(&over.order, &one.1.value, &two.1.value));
-        let (call, mut kept) = (over.calls[0], 0);
+        let call = over.calls[0];
+        let mut kept = 0;
         let ranks = rows.chunk_by(|one, two| {
             call != Analytic::RowNumber && are_peers(over, &one.1.value, &two.1.value)
         });
@@ -87,7 +88,8 @@ impl Keyed<'_> {
     }
 
     fn analyze_batch(&mut self, over: &Over, name: &Key, first: Entry) -> Option<()> {
-        let ((key, time), mut rows) = (self.split_key(name, 8)?, vec![first.value]);
+        let (key, time) = self.split_key(name, 8)?;
+        let mut rows = vec![first.value];
         while let Some(next) = self.store.next(name, &name[..name.len() - 8]).cloned() {
             rows.push(self.store.remove(&next)?.value);
         }

@@ -134,7 +134,8 @@ fn pooled(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
             .map_or(1.0, |it| double(&Value::Int(it)));
         (double(&mean) * factor, squares * factor * factor)
     });
-    let (distance, share) = (other_mean - mean, added / (count + added));
+    let distance = other_mean - mean;
+    let share = added / (count + added);
     nested::list(&[
         in_unit(unit, Value::Double(mean + distance * share)),
         Value::Double(squares + other_squares + distance * distance * count * share),
@@ -153,12 +154,11 @@ fn pair_moments(list: &Value<'_>) -> [f64; 5] {
 /// As [`pooled`], for pairs.
 fn pooled_pairs(one: (i64, &Value<'_>), two: (i64, &Value<'_>)) -> Value<'static> {
     let [count, added] = [one.0, two.0].map(|it| double(&Value::Int(it)));
-    let (old, new, share) = (
-        pair_moments(one.1),
-        pair_moments(two.1),
-        added / (count + added),
-    );
-    let (x, y) = (new[0] - old[0], new[1] - old[1]);
+    let old = pair_moments(one.1);
+    let new = pair_moments(two.1);
+    let share = added / (count + added);
+    let x = new[0] - old[0];
+    let y = new[1] - old[1];
     let sum = |place: usize, product: f64| old[place] + new[place] + product * count * share;
     let all = [
         old[0] + x * share,

@@ -63,7 +63,8 @@ impl Probe {
         self.decoder.check_schemas(record)?;
         edition::enter(self.plan.0.version);
         crate::work::begin_row(0);
-        let (stage, mut times) = (&self.plan.stages()[self.stage], RecordTimes::default());
+        let stage = &self.plan.stages()[self.stage];
+        let mut times = RecordTimes::default();
         let Ok(contents) = self.decoder.decode(record) else {
             return Ok(times);
         };

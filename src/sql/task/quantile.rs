@@ -25,7 +25,8 @@ impl Keyed<'_> {
     }
 
     fn counted_values(&self, group: &[u8], index: usize) -> Option<Vec<(Value<'static>, i128)>> {
-        let (mut prefix, mut values) = (Shelf::Distinct.key(&[group]), Vec::new());
+        let mut prefix = Shelf::Distinct.key(&[group]);
+        let mut values = Vec::new();
         codec::put_count(index as u64, &mut prefix);
         for (key, entry) in self.store.under(&prefix) {
             values.push((
@@ -49,7 +50,8 @@ impl Keyed<'_> {
             (Value::List(one), Value::List(two)) => order_rows(order, one, two),
             (one, two) => one.order(two),
         });
-        let (mut all, mut seen) = (None::<String>, HashSet::new());
+        let mut all = None::<String>;
+        let mut seen = HashSet::new();
         for (list, rows) in &lists {
             let [separator, text] =
                 [-2, -1].map(|it| list.get(&Value::Int(it)).text().into_owned());
@@ -77,7 +79,8 @@ impl Keyed<'_> {
         interpolates: bool,
         collation: Collation,
     ) -> Option<Value<'static>> {
-        let (mut values, mut rows) = (self.counted_values(group, index)?, 0);
+        let mut values = self.counted_values(group, index)?;
+        let mut rows = 0;
         values.sort_by(|one, two| collation.order(&one.0, &two.0));
         for (_, count) in &mut values {
             rows += *count;
@@ -93,14 +96,13 @@ impl Keyed<'_> {
             return Some(at((rows * fraction.units - 1).max(0) / fraction.one()));
         }
         let place = (rows - 1) * fraction.units;
-        let (before, share) = (
-            place / fraction.one(),
-            Decimal {
-                units: place % fraction.one(),
-                ..fraction
-            },
-        );
-        let (low, high) = (at(before), at(before + share.units.signum()));
+        let before = place / fraction.one();
+        let share = Decimal {
+            units: place % fraction.one(),
+            ..fraction
+        };
+        let low = at(before);
+        let high = at(before + share.units.signum());
         Some(between(&low, &high, share).unwrap_or(low))
     }
 }
@@ -109,7 +111,8 @@ impl Keyed<'_> {
 fn between(low: &Value<'_>, high: &Value<'_>, share: Decimal) -> Option<Value<'static>> {
     // It rounds down, and no product leaves the range of its result.
     let blend = |low: i128, high: i128| {
-        let (distance, one) = (high.checked_sub(low)?, share.one());
+        let distance = high.checked_sub(low)?;
+        let one = share.one();
         Some(low + distance / one * share.units + distance % one * share.units / one)
     };
     Some(match (low, high) {
@@ -128,7 +131,8 @@ fn between(low: &Value<'_>, high: &Value<'_>, share: Decimal) -> Option<Value<'s
             Value::Interval(blend((*low).into(), (*high).into())?.try_into().ok()?)
         }
         _ if low.is_number() || low.timestamp().is_err() => {
-            let (low, high) = (low.double().ok()?, high.double().ok()?);
+            let low = low.double().ok()?;
+            let high = high.double().ok()?;
             Value::Double(if low < high {
                 low * (1.0 - share.double()) + high * share.double()
             } else {
@@ -136,7 +140,8 @@ fn between(low: &Value<'_>, high: &Value<'_>, share: Decimal) -> Option<Value<'s
             })
         }
         _ => {
-            let (low, high) = (low.exact_time().ok()?, high.exact_time().ok()?);
+            let low = low.exact_time().ok()?;
+            let high = high.exact_time().ok()?;
             let tick = if low.nanos + high.nanos == 0 { 1000 } else { 1 };
             Value::of_time(low.plus(blend(0, (high.in_nanos() - low.in_nanos()) / tick)? * tick))
         }

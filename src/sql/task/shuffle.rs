@@ -130,7 +130,8 @@ impl<'a> Message<'a> {
         let mut reader = Reader(bytes);
         let [version, kind, side] = reader.array()?;
         let side = usize::from(side);
-        let (is_tagged, kind) = (kind & TAGGED != 0, kind & !TAGGED);
+        let is_tagged = kind & TAGGED != 0;
+        let kind = kind & !TAGGED;
         let tags = if is_tagged {
             reader.bytes()?.as_chunks().0
         } else {

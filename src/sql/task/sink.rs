@@ -229,7 +229,8 @@ fn write_members<const IS_TYPED: bool>(
 }
 
 fn headers(object: &Value<'_>) -> Result<Headers, Failure> {
-    let (mut headers, mut size) = (Vec::new(), 0);
+    let mut headers = Vec::new();
+    let mut size = 0;
     let mut add = |name: &str, value: Value<'_>| {
         let mut bytes = Vec::new();
         let has_value = write_plain(&value, &mut bytes);

@@ -219,7 +219,8 @@ pub(super) fn check_ahead(
     if time.saturating_sub(written_ms.saturating_mul(1000)) <= plan.ahead_max() {
         return Ok(());
     }
-    let (time, limit) = (time::iso(time), time::duration_words(plan.ahead_max()));
+    let time = time::iso(time);
+    let limit = time::duration_words(plan.ahead_max());
     Err(format!(
         "its time {time} is more than {limit} ahead of {what}; correct it, or raise ahead_max"
     ))

@@ -132,7 +132,8 @@ impl Store {
         let timers = &mut self.timers[usize::from(key[0])];
         let (old_due, was_dirty, shared) = match self.entries.entry(Key::from(key)) {
             Occupied(found) => {
-                let (shared, entry) = (found.key().clone(), found.into_mut());
+                let shared = found.key().clone();
+                let entry = found.into_mut();
                 self.bytes -= entry.value.len();
                 let old = (entry.due, entry.is_dirty, shared);
                 (entry.due, entry.value, entry.is_dirty) = (due, value, is_dirty);
@@ -201,7 +202,8 @@ impl Store {
 
     /// Writes what has changed since the last call, until the step is over.
     pub(super) fn log(&mut self, step: Step, out: &mut Output) {
-        let (mut name, mut value) = (vec![VERSION], Vec::new());
+        let mut name = vec![VERSION];
+        let mut value = Vec::new();
         while !step.is_over()
             && let Some(key) = self.dirty.pop_front()
         {

@@ -51,10 +51,8 @@ impl TypedRow<'_> {
     /// As [`TypedRow::encode`].
     pub fn encode_key(self, id: i32, schema: &Schema) -> Result<Vec<u8>, DataError> {
         edition::enter(crate::PLAN_VERSION);
-        let (key, fields) = (
-            Reader(self.0).value().unwrap_or_default(),
-            schema.fields().unwrap_or_default().0,
-        );
+        let key = Reader(self.0).value().unwrap_or_default();
+        let fields = schema.fields().unwrap_or_default().0;
         let encode = |key: &Value<'_>| match &fields[..] {
             [only] if !key.is_nested() || key.meaning().is_some() => {
                 let mut packed = Vec::new();

@@ -26,7 +26,8 @@ pub(super) fn each_row(
     work::build(length * COUNTED_FROM_BYTES)?;
     let slots = [Leaf::Item(index), Leaf::Ordinal(index)]
         .map(|own| stage.leaves.iter().position(|it| *it == own));
-    let (mut result, mut place) = (Ok(false), 0);
+    let mut result = Ok(false);
+    let mut place = 0;
     list.each_item(|item| {
         place += 1;
         for (slot, value) in slots.into_iter().zip([item, Value::Int(place)]) {

@@ -13,7 +13,8 @@ fn a_row_that_is_too_large_fails_and_the_next_one_passes() {
     let length = |at| format!("strlen({}) AS c{at}", big(0));
     let tried = |at| format!("try_cast(strlen({}) AS INT) AS c{at}", big(0));
     let greatest = |at| format!("max({}) AS c{at}", big(at));
-    let (all, row) = (list(3, big), "the row would exceed");
+    let all = list(3, big);
+    let row = "the row would exceed";
     for (sql, words) in [
         (format!("SELECT {all} FROM t"), row),
         (format!("SELECT n FROM t ORDER BY {all}"), row),
@@ -82,7 +83,8 @@ fn many_rows_of_one_record_or_watermark_come_in_steps() {
         let sql = format!("SELECT a.v, repeat('x', 10000) AS pad FROM {rest}");
         let plan = compile(&sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
         let mut local = Local::new(&plan, &[], true, 1 << 24).unwrap();
-        let (mut out, mut rows) = (Output::default(), Vec::new());
+        let mut out = Output::default();
+        let mut rows = Vec::new();
         let mut settle = |local: &mut Local, out: &mut Output| loop {
             assert!(out.bytes() < 1 << 20, "{sql}");
             rows.extend(texts(out, Destination::Sink));

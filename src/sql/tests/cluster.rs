@@ -45,7 +45,8 @@ impl Cluster {
                     shuffle_partitions: PARTITIONS,
                     state_bytes_max,
                 };
-                let (task, out) = (Task::new(&plan, config), Output::default());
+                let task = Task::new(&plan, config);
+                let out = Output::default();
                 workers.push(Worker {
                     config,
                     task,
@@ -117,7 +118,8 @@ impl Cluster {
             let Some((key, value)) = input.get(worker.position) else {
                 return;
             };
-            let (offset, timestamp_ms) = (worker.position.try_into().unwrap(), self.now_ms);
+            let offset = worker.position.try_into().unwrap();
+            let timestamp_ms = self.now_ms;
             let record = Record {
                 offset,
                 timestamp_ms,
@@ -150,7 +152,8 @@ impl Cluster {
         while worker.task.flush(self.now_ms, is_at_end, &mut worker.out) == Err(Halt::Busy) {}
         let out = std::mem::take(&mut worker.out);
         for one in out.iter() {
-            let (key, value) = (one.key.map(Vec::from), one.value.map(Vec::from));
+            let key = one.key.map(Vec::from);
+            let value = one.value.map(Vec::from);
             match one.to {
                 Destination::Sink => self.sink.push((key, value)),
                 Destination::Side => self.side.push(String::from_utf8(value.unwrap()).unwrap()),

@@ -49,7 +49,8 @@ fn enveloped(list: &str, field: &str, payload: &str) -> String {
 #[test]
 fn each_unit_is_read_and_its_number_stays() {
     for (name, number, test) in NUMBERS {
-        let (list, json) = (format!("{test} AS ok, *"), format!(r#"{{"x":{number}}}"#));
+        let list = format!("{test} AS ok, *");
+        let json = format!(r#"{{"x":{number}}}"#);
         let wanted = format!(r#"{{"ok":true,"x":{number}}}"#);
         let titled = format!(
             r#"{{"properties":{{"x":{{"oneOf":[{{"type":"null"}},{{"title":"{name}"}}]}}}}}}"#
@@ -96,10 +97,8 @@ fn decimals_are_exact() {
 #[test]
 fn a_sink_gets_its_own_unit_and_an_earlier_plan_names_its_fault() {
     let [old, new] = [2, 3].map(|it| planned("SELECT x FROM t", it));
-    let (micros, sink) = (
-        || named("io.debezium.time.MicroTimestamp"),
-        avro(&[("x", &logical("timestamp-millis"))]),
-    );
+    let micros = || named("io.debezium.time.MicroTimestamp");
+    let sink = avro(&[("x", &logical("timestamp-millis"))]);
     for (version, plan, wanted) in [(2, &old, r#"{"x":5000}"#), (3, &new, r#"{"x":5}"#)] {
         assert_eq!(
             row(

@@ -127,7 +127,8 @@ fn extremes() -> Vec<Value<'static>> {
 #[test]
 fn no_function_or_operator_panics_on_any_type_or_extreme() {
     use Arithmetic::{Add, Divide, Multiply, Quotient, Remainder, Subtract};
-    let (values, mut successes) = (extremes(), 0);
+    let values = extremes();
+    let mut successes = 0;
     for (one, two) in values
         .iter()
         .flat_map(|one| values.iter().map(move |two| (one, two)))

@@ -87,7 +87,8 @@ pub(super) fn stored(sql: &str, version: u32) -> (Plan, Vec<Vec<u8>>, Logged) {
             },
         )
     };
-    let (last, mut out) = (plan.stages().len() - 1, Output::default());
+    let last = plan.stages().len() - 1;
+    let mut out = Output::default();
     for mut source in (0..last).map(task) {
         let record = Record {
             key: Some(b"k"),
@@ -156,7 +157,8 @@ fn keys_go_to_their_golden_partitions() {
         shuffle_partitions: 8,
         state_bytes_max: 0,
     };
-    let (mut task, mut out) = (Task::new(&plan, config), Output::default());
+    let mut task = Task::new(&plan, config);
+    let mut out = Output::default();
     for offset in 0..24 {
         task.process(
             &Record {
@@ -192,7 +194,8 @@ fn each_format_of_the_registry_gives_the_same_row() {
     for (format, text) in schemas {
         let schema = Schema::parse(format, text, &[]).unwrap();
         let plan = compile("SELECT v * 2 AS d, _key.v FROM t").unwrap();
-        let (mut local, mut out) = (Local::new(&plan, &[], true, 0).unwrap(), Output::default());
+        let mut local = Local::new(&plan, &[], true, 0).unwrap();
+        let mut out = Output::default();
         for (id, answer) in [
             (5, Ok(schema.clone())),
             (6, Err("there is none".to_owned())),
@@ -266,7 +269,9 @@ fn typed_values_and_keys_have_their_golden_bytes() {
         ),
     ];
     for (datum, as_value, as_key) in cases {
-        let (value, mut bytes, mut key) = (Value::from(&datum), Vec::new(), Vec::new());
+        let value = Value::from(&datum);
+        let mut bytes = Vec::new();
+        let mut key = Vec::new();
         codec::put_value(&value, &mut bytes);
         codec::put_join_key(&value, &mut key);
         assert_eq!([hex(&bytes), hex(&key)], [as_value, as_key]);
@@ -302,7 +307,8 @@ fn a_query_of_the_first_version_keeps_its_keys_and_its_defaults() {
 #[test]
 fn a_difference_of_times_has_its_golden_bytes() {
     use crate::values::{Value, codec, elapsed::ElapsedUnit};
-    let (value, mut bytes) = (ElapsedUnit::Micros.of(&Value::Int(3)), Vec::new());
+    let value = ElapsedUnit::Micros.of(&Value::Int(3));
+    let mut bytes = Vec::new();
     codec::put_value(&value, &mut bytes);
     assert_eq!(hex(&bytes), "0f020306");
     assert_eq!(codec::Reader(&bytes).value(), Some(value));

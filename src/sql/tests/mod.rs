@@ -54,10 +54,8 @@ fn texts(out: &Output, to: Destination) -> Vec<String> {
 /// Runs a one-off query. Each of its topics has these values.
 fn once(sql: &str, values: &[&str]) -> Output {
     let plan = compile(sql).unwrap_or_else(|error| panic!("{sql}: {error}"));
-    let (mut local, mut out) = (
-        Local::new(&plan, &[], true, 1 << 24).unwrap(),
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &[], true, 1 << 24).unwrap();
+    let mut out = Output::default();
     for topic in plan.topics() {
         for (offset, value) in (0..).zip(values) {
             let record = Record {

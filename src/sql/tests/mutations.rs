@@ -14,10 +14,8 @@ const JOIN: &str = "WITH c AS (SELECT k, window_end, count(DISTINCT v) AS n \
 fn mutated<T: Clone>(dice: &mut Dice, items: &[T], pool: &[T]) -> Vec<T> {
     let mut items = items.to_vec();
     for _ in 0..=dice.below(2) {
-        let (at, new) = (
-            dice.below(items.len() + 1),
-            pool[dice.below(pool.len())].clone(),
-        );
+        let at = dice.below(items.len() + 1);
+        let new = pool[dice.below(pool.len())].clone();
         let end = (at + dice.below(2)).min(items.len());
         items.splice(at..end, (dice.below(3) > 0).then_some(new));
     }
@@ -122,8 +120,9 @@ fn any_bytes_in_an_internal_topic_are_read_or_refused() {
                 shuffle_partitions: 1,
                 state_bytes_max: 1 << 20,
             };
-            let (mut dice, mut task, mut out) =
-                (Dice::new(seed), Task::new(&plan, config), Output::default());
+            let mut dice = Dice::new(seed);
+            let mut task = Task::new(&plan, config);
+            let mut out = Output::default();
             let mut damaged = |bytes: &[u8]| {
                 if dice.below(3) == 0 {
                     mutated(&mut dice, bytes, &pool)

@@ -156,10 +156,8 @@ fn names_in_lists_keys_and_choices_are_checked() {
         value: Some(br#"{"fills":[{"qty":1},{"card":2}],"a":{"x":1},"n":null,"tags":{}}"#),
         ..Record::default()
     };
-    let (items, either) = (
-        "FROM t, UNNEST(fills) AS u(fill)",
-        "FROM (SELECT coalesce(a, a) AS r FROM t)",
-    );
+    let items = "FROM t, UNNEST(fills) AS u(fill)";
+    let either = "FROM (SELECT coalesce(a, a) AS r FROM t)";
     for (list, from, wanted) in [
         ("fill.* EXCLUDE (card), fill.qty", items, "Ok(true)"),
         ("fill.* EXCLUDE (crd)", items, "\"fills.crd\""),
@@ -296,10 +294,8 @@ fn a_field_that_a_record_lacks_has_the_default_of_its_schema() {
         version(r#",{"name":"fee","type":"int","default":2}"#),
     ]);
     let plan = compile("SELECT *, k * lot + fee AS x, _key AS key FROM t").unwrap();
-    let (mut local, mut out) = (
-        Local::new(&plan, &[], true, 1 << 20).unwrap(),
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &[], true, 1 << 20).unwrap();
+    let mut out = Output::default();
     local.add_schema("t", SchemaId::Number(1), Ok(first));
     let record = Record {
         key: Some(&value),

@@ -28,7 +28,8 @@ fn describe_lists_nested_fields_with_all_their_types() {
 #[test]
 fn now_is_when_the_statement_began() {
     let plan = compile_once("SELECT [now(), current_date] AS x", 86_400_001).unwrap();
-    let (mut local, mut out) = (Local::new(&plan, &[], true, 0).unwrap(), Output::default());
+    let mut local = Local::new(&plan, &[], true, 0).unwrap();
+    let mut out = Output::default();
     local.finish(&mut out).unwrap();
     assert_eq!(
         super::texts(&out, Destination::Sink),

@@ -10,10 +10,8 @@ const LATEST: &str = "QUALIFY row_number() OVER (PARTITION BY _key ORDER BY _off
 
 /// The output of the last stage for one record. Its values are typed.
 fn through(select: &str, schema: &Schema, record: &Record<'_>) -> Output {
-    let (plan, mut out) = (
-        planned(&format!("INSERT INTO o SELECT {select}"), 3),
-        Output::default(),
-    );
+    let plan = planned(&format!("INSERT INTO o SELECT {select}"), 3);
+    let mut out = Output::default();
     for stage in 0..plan.stages().len() {
         let mut task = Task::new(
             &plan,
@@ -43,7 +41,8 @@ fn through(select: &str, schema: &Schema, record: &Record<'_>) -> Output {
 
 #[test]
 fn a_key_keeps_its_bytes_and_the_header_that_names_its_schema() {
-    let (schema, id) = (super::typed::avro(&[("id", "\"long\"")]), [0, 0, 0, 0, 1]);
+    let schema = super::typed::avro(&[("id", "\"long\"")]);
+    let id = [0, 0, 0, 0, 1];
     let header = [(KEY_HEADER.as_bytes(), Some(&id[..]))];
     for select in [
         "* FROM t",
@@ -99,17 +98,15 @@ fn a_sell_never_becomes_a_buy_unless_the_query_says_so() {
         ("*, 'Buy' AS _message_type FROM t", both, Some("Buy")),
         ("*, 'Bye' AS _message_type FROM t", both, None),
     ] {
-        let (out, sink) = (
-            through(
-                select,
-                &file(both),
-                &Record {
-                    value: Some(&sell),
-                    ..Record::default()
-                },
-            ),
-            file(sink),
+        let out = through(
+            select,
+            &file(both),
+            &Record {
+                value: Some(&sell),
+                ..Record::default()
+            },
         );
+        let sink = file(sink);
         let bytes = TypedRow(out.get(0).unwrap().value.unwrap())
             .encode(2, &sink)
             .ok();

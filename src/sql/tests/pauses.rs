@@ -76,10 +76,8 @@ fn a_table_drops_old_versions_while_no_row_comes_and_says_what_that_costs() {
 #[test]
 fn a_backfill_refuses_the_record_that_was_ahead_when_it_was_written() {
     let plan = crate::compile(PRICED).unwrap();
-    let (mut local, mut out) = (
-        crate::Local::new(&plan, &[], false, 1 << 20).unwrap(),
-        crate::Output::default(),
-    );
+    let mut local = crate::Local::new(&plan, &[], false, 1 << 20).unwrap();
+    let mut out = crate::Output::default();
     let record = crate::Record {
         timestamp_ms: 1,
         value: Some(br#"{"ts":32400000}"#),

@@ -12,7 +12,8 @@ const BOUND: &str =
 
 fn queries() -> Vec<String> {
     let tumble = |topic| format!("TUMBLE({topic}, ts, INTERVAL 2 SECOND)");
-    let (a, b) = (tumble("a"), tumble("b"));
+    let a = tumble("a");
+    let b = tumble("b");
     let grouped = |from: &str| {
         format!("SELECT k, window_start, window_end, {AGGREGATES} FROM {from} GROUP BY ALL")
     };
@@ -77,7 +78,8 @@ fn filled(sql: &str, seed: u64) -> Cluster {
     let mut dice = Dice::new(seed);
     for (topic, disorder) in [("a", 20), ("b", 20), ("sorted", 1)] {
         for index in 0..150 {
-            let (k, v) = (dice.below(3), dice.below(5));
+            let k = dice.below(3);
+            let v = dice.below(5);
             // Several records have each time, also in different partitions.
             let ts = (index + dice.below(disorder)) / 3 * 450;
             let value = format!(r#"{{"k":"k{k}","v":{v},"ts":{ts}}}"#);
@@ -115,7 +117,8 @@ fn a_task_that_is_rebuilt_at_any_commit_gives_the_same_rows() {
             let wanted = result(&mut filled(&sql, seed));
             assert!(!wanted.0.is_empty(), "{sql}");
             late += wanted.1.len();
-            let (mut cluster, mut dice) = (filled(&sql, seed), Dice::new(seed + 100));
+            let mut cluster = filled(&sql, seed);
+            let mut dice = Dice::new(seed + 100);
             for _ in 0..600 {
                 let task = dice.below(cluster.tasks());
                 cluster.read(task, dice.below(8));

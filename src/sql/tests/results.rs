@@ -69,10 +69,8 @@ fn one_off_queries_return_these_rows() {
 #[test]
 fn a_limit_ends_a_live_tail_and_order_by_is_refused_there() {
     let plan = compile("SELECT _value FROM t LIMIT 1").unwrap();
-    let (mut local, mut out) = (
-        Local::new(&plan, &[("t", 2)], false, 0).unwrap(),
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &[("t", 2)], false, 0).unwrap();
+    let mut out = Output::default();
     assert!(!local.is_done());
     local
         .process(
@@ -122,7 +120,8 @@ fn special_columns_read_and_set_the_parts_of_a_record() {
             shuffle_partitions: 1,
             state_bytes_max: 0,
         };
-        let (mut task, mut out) = (Task::new(&plan, config), Output::default());
+        let mut task = Task::new(&plan, config);
+        let mut out = Output::default();
         let record = Record {
             offset: 9,
             timestamp_ms: 5000,

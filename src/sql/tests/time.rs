@@ -257,10 +257,8 @@ fn explain_names_missing_input_wrong_fields_and_filters() {
 #[test]
 fn state_stops_at_its_limit() {
     let plan = compile("SELECT DISTINCT _offset FROM t").unwrap();
-    let (mut local, mut out) = (
-        Local::new(&plan, &[], false, 10_000).unwrap(),
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &[], false, 10_000).unwrap();
+    let mut out = Output::default();
     let mut results = (0..1000).map(|offset| {
         local.process(
             "t",

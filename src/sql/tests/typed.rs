@@ -84,13 +84,11 @@ pub(super) fn row(
         shuffle_partitions: 1,
         state_bytes_max: 0,
     };
-    let (mut task, mut out) = (
-        Task::new(
-            &super::planned(&format!("SELECT {list} FROM t"), version),
-            config,
-        ),
-        Output::default(),
+    let mut task = Task::new(
+        &super::planned(&format!("SELECT {list} FROM t"), version),
+        config,
     );
+    let mut out = Output::default();
     task.add_schema(SchemaId::Number(1), Ok(schema.clone()));
     if sink.is_some() {
         task.write_typed_rows();
@@ -274,10 +272,8 @@ fn a_renamed_field_goes_by_both_names() {
 
 #[test]
 fn a_sink_that_can_never_take_a_column_is_refused() {
-    let (sink, [(source, _), _]) = (
-        avro(&[("x", "\"long\""), ("y", r#""int","default":0"#)]),
-        sources(),
-    );
+    let sink = avro(&[("x", "\"long\""), ("y", r#""int","default":0"#)]);
+    let [(source, _), _] = sources();
     for (list, wanted) in [
         ("ms AS x", "Ok"),
         ("unknown AS x", "Ok"),
@@ -302,10 +298,8 @@ fn a_sink_that_can_never_take_a_column_is_refused() {
 fn equal_values_of_two_schemas_are_one_group_that_keeps_a_form() {
     let plan = compile("SELECT day, count(*) AS n FROM t GROUP BY day, raw, coalesce(ms - 123, a)")
         .unwrap();
-    let (mut local, mut out) = (
-        crate::Local::new(&plan, &[], true, 1 << 20).unwrap(),
-        Output::default(),
-    );
+    let mut local = crate::Local::new(&plan, &[], true, 1 << 20).unwrap();
+    let mut out = Output::default();
     for (id, (schema, json)) in (1..).zip(sources()) {
         let bytes = schema.encode_framed(id, &[], json).unwrap();
         local.add_schema("t", SchemaId::Number(id), Ok(schema));

@@ -19,10 +19,8 @@ fn answer(sql: &str) -> String {
         ("n", "\"int\""),
     ]);
     let plan = compile(sql).unwrap();
-    let (mut local, mut out) = (
-        Local::new(&plan, &[], true, 1 << 20).unwrap(),
-        Output::default(),
-    );
+    let mut local = Local::new(&plan, &[], true, 1 << 20).unwrap();
+    let mut out = Output::default();
     local.add_schema("t", SchemaId::Number(1), Ok(schema.clone()));
     for n in [2, 4] {
         let json =

@@ -42,7 +42,8 @@ impl Arithmetic {
     #[cold]
     fn failure(self, what: &str, one: &Value<'_>, two: &Value<'_>, remedy: &str) -> Failure {
         let sign = ["+", "-", "*", "/", "//", "%"][self as usize];
-        let (one, two) = (one.described(), two.described());
+        let one = one.described();
+        let two = two.described();
         format!("{what} in {one} {sign} {two}; {remedy}")
     }
 
@@ -65,7 +66,8 @@ impl Arithmetic {
             other => matches!(other, Value::Int(_)),
         };
         if self != Divide && is_exact(one) && is_exact(two) {
-            let (one, two) = (one.decimal()?, two.decimal()?);
+            let one = one.decimal()?;
+            let two = two.decimal()?;
             let result = match self {
                 Add => one.aligned(two, i128::checked_add),
                 Subtract => one.aligned(two, i128::checked_sub),
@@ -76,7 +78,8 @@ impl Arithmetic {
             };
             return Ok(result.map(Value::Decimal));
         }
-        let (one, two) = (one.double()?, two.double()?);
+        let one = one.double()?;
+        let two = two.double()?;
         Ok(Some(Value::Double(match self {
             Add => one + two,
             Subtract => one - two,

@@ -313,7 +313,8 @@ fn check_parts(value: &Value<'_>, depth: usize) -> Option<()> {
     let (Value::List(packed) | Value::Struct(packed)) = value else {
         return Some(());
     };
-    let (mut reader, is_list) = (Reader(packed), matches!(value, Value::List(_)));
+    let mut reader = Reader(packed);
+    let is_list = matches!(value, Value::List(_));
     if depth > DEPTH_MAX || !is_list && reader.part()?.is_nested() {
         return None;
     }

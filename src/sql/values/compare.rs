@@ -68,12 +68,14 @@ impl Value<'_> {
             }
             (Bool(_), Text(_)) | (Text(_), Bool(_)) => self.boolean()?.cmp(&other.boolean()?),
             _ if has_nested || matches!((self, other), (Interval(_), _) | (_, Interval(_))) => {
-                let (one, two) = (self.described(), other.described());
+                let one = self.described();
+                let two = other.described();
                 return Err(format!("cannot compare {one} with {two}; cast one of them"));
             }
             _ => match (self.number()?, other.number()?) {
                 (one @ Double(_), two) | (one, two @ Double(_)) => {
-                    let (one, two) = (one.double()?, two.double()?);
+                    let one = one.double()?;
+                    let two = two.double()?;
                     // NaN equals itself, and is above every number.
                     let by_nan = || one.is_nan().cmp(&two.is_nan());
                     one.partial_cmp(&two).unwrap_or_else(by_nan)

@@ -95,10 +95,8 @@ impl TypedParts {
             let datum = ConnectType::decimal(&STANDARD.decode(units).ok()?, scale)?;
             Some(Value::from(&datum).into_owned())
         };
-        let (member, mut packed) = (
-            |name: &str| value.get(&Value::Text(name.into())),
-            Vec::new(),
-        );
+        let member = |name: &str| value.get(&Value::Text(name.into()));
+        let mut packed = Vec::new();
         let meaning = match (self, value) {
             (TypedParts::Whole(kind, _), Value::Int(number)) => {
                 return Some(Value::from(&kind.of_number(*number)).into_owned());

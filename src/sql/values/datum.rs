@@ -64,7 +64,8 @@ impl Value<'_> {
             Value::Moment(time) => Datum::Time(*time),
             Value::Bytes(bytes, spelling) => Datum::Bytes(bytes.to_vec().into(), *spelling),
             Value::Json(_) | Value::List(_) | Value::Struct(_) => {
-                let (mut items, mut members) = (Vec::new(), Vec::new());
+                let mut items = Vec::new();
+                let mut members = Vec::new();
                 if self.each_item(|item| items.push(item.datum())).is_some() {
                     return Datum::List(items);
                 }

@@ -5,7 +5,8 @@ use std::fmt;
 
 pub(crate) const DIGITS_MAX: u8 = 38;
 const POWERS: [i128; DIGITS_MAX as usize + 1] = {
-    let (mut powers, mut at) = ([1; DIGITS_MAX as usize + 1], 1);
+    let mut powers = [1; DIGITS_MAX as usize + 1];
+    let mut at = 1;
     while at < powers.len() {
         powers[at] = powers[at - 1] * 10;
         at += 1;
@@ -93,7 +94,8 @@ impl Decimal {
         operation: fn(i128, i128) -> Option<i128>,
     ) -> Option<Decimal> {
         let scale = self.scale.max(other.scale);
-        let (one, two) = (self.with_scale(scale)?, other.with_scale(scale)?);
+        let one = self.with_scale(scale)?;
+        let two = other.with_scale(scale)?;
         Decimal::new(operation(one.units, two.units)?, scale)
     }
 
@@ -137,7 +139,8 @@ impl Decimal {
 
 impl fmt::Display for Decimal {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (units, one) = (self.units.abs(), self.one());
+        let units = self.units.abs();
+        let one = self.one();
         let sign = if self.units < 0 { "-" } else { "" };
         write!(formatter, "{sign}{}", units / one)?;
         match usize::from(self.scale) {

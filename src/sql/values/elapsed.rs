@@ -184,7 +184,8 @@ impl Arithmetic {
         one: &Value<'_>,
         two: &Value<'_>,
     ) -> Result<Value<'static>, Failure> {
-        let (is_first, unit) = (one.elapsed_unit().is_some(), length.unit);
+        let is_first = one.elapsed_unit().is_some();
+        let unit = length.unit;
         let other = if is_first { two } else { one };
         let with = |own: Value<'_>| {
             if is_first {

@@ -54,7 +54,8 @@ impl<'a> Scanner<'a> {
     /// Passes a string whose first quote has been taken. Returns what is between the quotes.
     #[inline]
     fn string(&mut self) -> Option<&'a str> {
-        let (bytes, start) = (self.text.as_bytes(), self.at);
+        let bytes = self.text.as_bytes();
+        let start = self.at;
         self.has_escape = false;
         loop {
             // Skips eight bytes at a time while none is a quote, a backslash or a control.
@@ -62,7 +63,8 @@ impl<'a> Scanner<'a> {
                 const ONES: u64 = u64::MAX / 255;
                 let word = u64::from_le_bytes(*word);
                 let below = |word: u64, bound: u64| word.wrapping_sub(ONES * bound) & !word;
-                let (quotes, slashes) = (word ^ (ONES * 0x22), word ^ (ONES * 0x5c));
+                let quotes = word ^ (ONES * 0x22);
+                let slashes = word ^ (ONES * 0x5c);
                 let found =
                     (below(quotes, 1) | below(slashes, 1) | below(word, 0x20)) & (ONES << 7);
                 self.at += found.trailing_zeros() as usize / 8;
@@ -150,7 +152,8 @@ impl<'a> Scanner<'a> {
         }
         loop {
             self.expect(b'"')?;
-            let (name, has_escape) = (self.string()?, self.has_escape);
+            let name = self.string()?;
+            let has_escape = self.has_escape;
             self.expect(b':')?;
             let value = self.value(depth)?;
             if has_escape {
@@ -298,7 +301,8 @@ fn unescape(mut text: &str) -> String {
 
 /// Writes at least `width` digits.
 pub(crate) fn write_digits(mut number: u64, width: usize, out: &mut Vec<u8>) {
-    let (mut digits, mut start) = ([b'0'; 20], 20);
+    let mut digits = [b'0'; 20];
+    let mut start = 20;
     while number > 0 {
         start -= 1;
         digits[start] += (number % 10) as u8;
@@ -325,7 +329,8 @@ pub(crate) fn write_compact(text: &str, out: &mut Vec<u8>) {
     if !text.starts_with(['{', '[']) {
         return out.extend_from_slice(text.as_bytes());
     }
-    let (mut is_quoted, mut is_escaped) = (false, false);
+    let mut is_quoted = false;
+    let mut is_escaped = false;
     out.extend(text.bytes().filter(|byte| {
         is_quoted ^= *byte == b'"' && !is_escaped;
         is_escaped = *byte == b'\\' && !is_escaped;

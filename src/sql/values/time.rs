@@ -187,7 +187,8 @@ pub(crate) fn unit(name: &str) -> Option<i64> {
 
 /// Reads a text such as `1 hour 30 minutes` or `500ms`.
 pub(crate) fn parse_duration(text: &str) -> Option<i64> {
-    let (mut rest, mut total) = (text.trim(), None::<i64>);
+    let mut rest = text.trim();
+    let mut total = None::<i64>;
     while !rest.is_empty() {
         let (count, after) = rest.split_at(rest.find(char::is_alphabetic)?);
         let end = after.find(|c: char| !c.is_alphabetic());
@@ -217,8 +218,10 @@ pub(crate) fn date_text(micros: i64) -> String {
 }
 
 fn clock_text(micros: u64) -> String {
-    let (seconds, fraction) = (micros / 1_000_000, micros % 1_000_000);
-    let (hours, minutes) = (seconds / 3600, seconds / 60 % 60);
+    let seconds = micros / 1_000_000;
+    let fraction = micros % 1_000_000;
+    let hours = seconds / 3600;
+    let minutes = seconds / 60 % 60;
     let text = format!("{hours:02}:{minutes:02}:{:02}.{fraction:06}", seconds % 60);
     text.trim_end_matches('0').trim_end_matches('.').to_owned()
 }
@@ -236,7 +239,8 @@ pub(crate) fn interval_text(micros: i64) -> String {
 
 /// Writes ISO 8601 in UTC, with milliseconds, or with microseconds if there are any.
 pub(crate) fn write_iso(micros: i64, out: &mut Vec<u8>) {
-    let ((year, month, day), (hour, minute, second, rest)) = (civil(micros), time_of_day(micros));
+    let (year, month, day) = civil(micros);
+    let (hour, minute, second, rest) = time_of_day(micros);
     let fraction = if rest % 1000 == 0 {
         (rest / 1000, 3, b'Z')
     } else {

@@ -69,7 +69,8 @@ impl AuditEvent<'_> {
         ];
         all.extend(common.map(|(name, value)| (name.to_owned(), value)));
         let rest = Value::Object(all).to_string();
-        let (time, kind) = (rfc_3339(self.time_ms), self.kind);
+        let time = rfc_3339(self.time_ms);
+        let kind = self.kind;
         format!(r#"{{"time":"{time}","event":"{kind}",{}"#, &rest[1..])
     }
 }
@@ -109,7 +110,8 @@ pub fn audit_queue(
     bytes_max: usize,
     refuses: bool,
 ) -> (AuditQueue, AuditLines) {
-    let ((sender, lines), queued) = (channel(), Arc::<AtomicUsize>::default());
+    let (sender, lines) = channel();
+    let queued = Arc::<AtomicUsize>::default();
     let counter = |result| registry.counter(families::AUDIT_EVENTS, &[("result", result)]);
     let queue = AuditQueue {
         lines: sender,
@@ -119,7 +121,8 @@ pub fn audit_queue(
         dropped: counter("dropped"),
         bell: Arc::default(),
     };
-    let (written, bell) = (counter("written"), Arc::clone(&queue.bell));
+    let written = counter("written");
+    let bell = Arc::clone(&queue.bell);
     (
         queue,
         AuditLines {
@@ -189,7 +192,8 @@ impl AuditLines {
     /// Takes waiting lines, up to about `bytes_max`. They fill the queue until
     /// [`AuditLines::written`].
     pub fn take(&self, bytes_max: usize) -> Vec<String> {
-        let (mut lines, mut bytes) = (Vec::new(), 0);
+        let mut lines = Vec::new();
+        let mut bytes = 0;
         while bytes < bytes_max
             && let Ok(line) = self.lines.try_recv()
         {

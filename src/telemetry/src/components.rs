@@ -118,7 +118,8 @@ pub fn own_problems(
         .filter_map(|(code, problem)| problem.map(|(status, reason)| (code, status, reason)));
     let of_partitions = troubles.partitions.iter().map(|one| {
         let (code, status, what, remedy) = described(one.kind);
-        let (count, example) = (one.count, &one.example);
+        let count = one.count;
+        let example = &one.example;
         let reason = format!("{what}: {count}, such as {example}; {remedy}");
         (code, status, reason)
     });
@@ -234,10 +235,8 @@ impl NodeFacts<'_> {
             ));
         }
         if let Some(ms) = self.troubles.clock_jump_ms {
-            let (seconds, way) = (
-                ms.unsigned_abs() / 1_000,
-                if ms < 0 { "back" } else { "ahead" },
-            );
+            let seconds = ms.unsigned_abs() / 1_000;
+            let way = if ms < 0 { "back" } else { "ahead" };
             return degraded(format!(
                 "the wall clock has jumped {seconds} s {way}, so data expires late; correct the clock, or restart the node if it is right"
             ));

@@ -475,7 +475,8 @@ impl CoreMetrics {
     pub fn responded(&self, api: ApiKey, nanos: u64) {
         let mut durations = self.durations.borrow_mut();
         let histogram = durations.entry(api as i16).or_insert_with(|| {
-            let (registry, labels) = (&self.requests.registry, [("api", api.info().name)]);
+            let registry = &self.requests.registry;
+            let labels = [("api", api.info().name)];
             registry.histogram_part(families::REQUEST_DURATION, &labels)
         });
         histogram.record(nanos);

@@ -121,7 +121,8 @@ impl Registry {
     /// The lag of the slowest group in each topic, also beyond `metrics.lag_partitions_max`.
     pub fn topic_lags(&self) -> BTreeMap<Arc<str>, u64> {
         let cores: Vec<Arc<GroupLags>> = self.groups().lock().values().map(Arc::clone).collect();
-        let (groups, mut lags) = (cores.iter().flat_map(|core| &core.groups), BTreeMap::new());
+        let groups = cores.iter().flat_map(|core| &core.groups);
+        let mut lags = BTreeMap::new();
         for (topic, lag) in groups.flat_map(|group| &group.topics) {
             let most = lags.entry(Arc::clone(topic)).or_insert(0);
             *most = (*lag).max(*most);
@@ -274,7 +275,8 @@ mod tests {
 
     #[test]
     fn an_unknown_lag_has_only_its_mark() {
-        let (registry, mut lags) = (Registry::new(), GroupLags::default());
+        let registry = Registry::new();
+        let mut lags = GroupLags::default();
         lags.begin("a");
         lags.set_unmeasured(2);
         CoreGroups::new(&registry, 0).show(lags);

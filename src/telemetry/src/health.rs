@@ -198,7 +198,8 @@ pub struct OtherCluster {
 impl fmt::Display for OtherCluster {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
         // Both come from the network.
-        let (id, address) = (self.cluster_id.escape_debug(), self.address.escape_debug());
+        let id = self.cluster_id.escape_debug();
+        let address = self.address.escape_debug();
         write!(
             out,
             "a node of another cluster ({id}, at {address}) takes this node for a member of it, and does not see the records written here; if this node has lost its data directory, save these records, and start it with an empty directory and cluster.seeds={address}; otherwise remove it from that cluster, or choose another cluster.address"

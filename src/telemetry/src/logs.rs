@@ -144,7 +144,8 @@ const ALIASES: [(&str, &str); 10] = [
 
 /// Adds the parts that the aliases in a filter stand for.
 fn without_aliases(level: &str) -> String {
-    let (level, mut items) = (level.replace(' ', ""), Vec::new());
+    let level = level.replace(' ', "");
+    let mut items = Vec::new();
     // Two paths may stand for one part. Its last item wins, so the longer path goes last.
     let mut given: Vec<_> = level.split(',').collect();
     given.sort_by_key(|item| item.find('=').unwrap_or(item.len()));
@@ -322,7 +323,8 @@ impl<'a> MakeWriter<'a> for Queue {
 /// The `log` thread. Ends when the last sender is dropped.
 fn write_lines(lines: &Receiver<Message>, dropped: &AtomicU64, out: &mut impl Write, text: bool) {
     let mut reported = 0;
-    let (mut repeats, mut period_began) = (Repeats::default(), Instant::now());
+    let mut repeats = Repeats::default();
+    let mut period_began = Instant::now();
     loop {
         let message = if repeats.is_empty() {
             let first = lines.recv().map_err(RecvTimeoutError::from);

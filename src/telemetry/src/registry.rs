@@ -63,7 +63,8 @@ impl Registry {
         let recorder = PrometheusBuilder::new().build_recorder();
         let handle = recorder.handle();
         for family in families::ALL {
-            let (name, help) = (KeyName::from_const_str(family.name), family.help.into());
+            let name = KeyName::from_const_str(family.name);
+            let help = family.help.into();
             match family.kind {
                 Kind::Counter => recorder.describe_counter(name, None, help),
                 Kind::Gauge => recorder.describe_gauge(name, None, help),
@@ -167,7 +168,8 @@ impl Registry {
         let Kind::Histogram(scale) = family.kind else {
             panic!("{} is not a histogram", family.name);
         };
-        let (labels, histogram) = (formatted(labels), Arc::new(Histogram::new(scale)));
+        let labels = formatted(labels);
+        let histogram = Arc::new(Histogram::new(scale));
         let mut histograms = locked(&self.shared.histograms);
         let series = histograms.entry(family.name).or_default();
         if let Some(known) = series.iter_mut().find(|known| known.labels == labels) {
@@ -347,7 +349,8 @@ mod tests {
     #[test]
     fn two_registries_keep_apart() {
         // Proves: nodes that share a test process do not add to each other's figures.
-        let (left, right) = (Registry::new(), Registry::new());
+        let left = Registry::new();
+        let right = Registry::new();
         left.counter(families::MESH_HOPS, &[]).increment(1);
         assert!(!right.render().contains("mesh_hops_total 1"));
     }

@@ -126,7 +126,8 @@ impl TenantRegistry {
         ] {
             head(out, family);
             for tenant in &tenants {
-                let (name, id) = (family.name, &tenant.id);
+                let name = family.name;
+                let id = &tenant.id;
                 let _ = writeln!(out, "{name}{{tenant=\"{id}\"}} {}", value(tenant));
             }
             out.push('\n');

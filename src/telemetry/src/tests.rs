@@ -20,10 +20,8 @@ fn assert_shown(registry: &Registry, series: &str, value: u32) {
 #[test]
 fn each_handle_of_a_node_leads_to_its_own_series() {
     let registry = Registry::new();
-    let (metadata, quorum) = (
-        MetadataMetrics::new(&registry),
-        QuorumMetrics::new(&registry),
-    );
+    let metadata = MetadataMetrics::new(&registry);
+    let quorum = QuorumMetrics::new(&registry);
     let gauges = [
         (metadata.topics, "topics"),
         (metadata.partitions, "partitions"),
@@ -70,7 +68,8 @@ fn each_handle_of_a_node_leads_to_its_own_series() {
 
 #[test]
 fn the_network_follows_the_connections_of_all_cores() {
-    let (registry, health) = (Registry::new(), Health::new(2));
+    let registry = Registry::new();
+    let health = Health::new(2);
     registry.node_started(NodeLimits {
         memory_bytes: 1 << 30,
         connections_max: 10,

@@ -149,7 +149,8 @@ impl CoreTopics {
     /// Publishes the sizes passed to [`TopicMetrics::sized`] since the last call, which cover all
     /// partitions that this core leads.
     pub fn show_log_bytes(&self) {
-        let (own, other) = (self.own.borrow(), self.other.borrow());
+        let own = self.own.borrow();
+        let other = self.other.borrow();
         for series in own.values().chain(&*other) {
             let bytes = series.sized_bytes.swap(0, Relaxed);
             series.log_bytes.store(bytes, Relaxed);
@@ -244,7 +245,8 @@ impl TopicRegistry {
     /// because a core may wait for it.
     fn figures(&self) -> Vec<(Arc<str>, Figures)> {
         let all = self.lock();
-        let (mut listed, mut shared) = (Vec::new(), all.retired);
+        let mut listed = Vec::new();
+        let mut shared = all.retired;
         for (name, cores) in &all.topics {
             let mut own = None;
             for core in cores {
@@ -315,10 +317,8 @@ mod tests {
     fn cores_are_added_up_by_topic() {
         // Proves: every family has the sum of what each core counted, under the topic's name.
         let registry = Registry::new();
-        let (first, second) = (
-            CoreTopics::new(&registry, 10),
-            CoreTopics::new(&registry, 10),
-        );
+        let first = CoreTopics::new(&registry, 10);
+        let second = CoreTopics::new(&registry, 10);
         for core in [&first, &second] {
             let series = core.begin(id(1), "orders");
             series.appended(100, 2);

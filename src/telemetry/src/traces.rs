@@ -183,7 +183,8 @@ impl Tracer {
         } else {
             SAMPLED_MAX
         };
-        let (sampled, slow) = (sync_channel(sampled_max), sync_channel(SLOW_MAX));
+        let sampled = sync_channel(sampled_max);
+        let slow = sync_channel(SLOW_MAX);
         let tracer = Tracer {
             config,
             sampled: sampled.0,
@@ -191,7 +192,9 @@ impl Tracer {
             dropped: AtomicU64::new(0),
             bell: Arc::default(),
         };
-        let (sampled, slow, bell) = (sampled.1, slow.1, Arc::clone(&tracer.bell));
+        let sampled = sampled.1;
+        let slow = slow.1;
+        let bell = Arc::clone(&tracer.bell);
         (
             tracer,
             SpanQueue {
@@ -298,7 +301,8 @@ mod tests {
 
     #[test]
     fn a_thread_samples_a_limited_number_in_a_second() {
-        let (tracer, began) = (always(10).0, Instant::now());
+        let tracer = always(10).0;
+        let began = Instant::now();
         let sampled = (0..1_000).filter(|_| tracer.samples(None)).count() as u64;
         assert!((10..=10 * (1 + began.elapsed().as_secs())).contains(&sampled));
         assert_eq!(tracer.dropped(), 1_000 - sampled);

@@ -230,7 +230,8 @@ mod tests {
         for _ in 0..1_000 {
             read(&mut policy, chance.below(60));
         }
-        let (mut hits, mut scanned) = (0, 1_000);
+        let mut hits = 0;
+        let mut scanned = 1_000;
         for _ in 0..1_000 {
             for _ in 0..scans {
                 assert!(!read(&mut policy, scanned), "a scan reads what is new");

@@ -316,7 +316,8 @@ fn a_tombstone_outlives_what_could_not_be_cleaned() {
 /// Runs a pass at this time. Returns the remaining log, and what happened to each batch.
 fn pass(log: &[Vec<u8>], now_ms: i64) -> (Vec<Vec<u8>>, String) {
     let survey = survey(log);
-    let (mut passed, mut scratch) = (PassState::default(), Vec::new());
+    let mut passed = PassState::default();
+    let mut scratch = Vec::new();
     let mut left = Vec::new();
     let mut reported = String::new();
     for bytes in log {

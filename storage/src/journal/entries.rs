@@ -189,7 +189,8 @@ mod tests {
 
     #[test]
     fn released_entries_are_like_those_of_a_snapshot() {
-        let (mut entries, each) = (Entries::default(), entry(1, 1).bytes());
+        let mut entries = Entries::default();
+        let each = entry(1, 1).bytes();
         for (term, index) in [(1, 1), (1, 2), (2, 3), (2, 4), (2, 5), (3, 4), (3, 5)] {
             entries.append(entry(term, index)).expect("it follows");
         }

@@ -177,7 +177,8 @@ async fn work(world: World, mut journal: Journal, promises: Shared) {
     let below = |end| world.below(RandomStream::Workload, end);
     loop {
         for _ in 0..below(4) {
-            let (last, state) = (journal.last(), journal.hard_state());
+            let last = journal.last();
+            let state = journal.hard_state();
             // Sometimes a new leader overwrites what is not committed.
             let (term, index) = match below(8) {
                 0 => {
@@ -254,7 +255,8 @@ async fn lives(world: World, with_faults: bool) {
     };
     for life in 0..8 {
         world.boot(host);
-        let (of_life, promises) = (world.clone(), Rc::clone(&promises));
+        let of_life = world.clone();
+        let promises = Rc::clone(&promises);
         let opened = world.spawn_on(host, async move {
             let dir = Path::new(DIR);
             if !Journal::is_in(dir) {

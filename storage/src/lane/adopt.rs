@@ -59,7 +59,8 @@ impl State {
         parts: &mut Vec<Part>,
     ) -> Option<Adoption> {
         let rules = self.config.adoption.filter(|_| self.writes_once)?;
-        let (placement, ring) = (&memtable.placement, &mut self.wal.ring);
+        let placement = &memtable.placement;
+        let ring = &mut self.wal.ring;
         let epoch = placement.own_file()?;
         if memtable.wal_end?.epoch != epoch || floor.epoch == epoch || ring.is_stale(epoch) {
             return None;
@@ -105,7 +106,8 @@ impl Lane {
         let placement = &memtable.placement;
         let position = memtable.wal_end.expect("it is frozen").position;
         let mut index = AdoptedIndex::new(self.nonce, id, position, &self.state.borrow().config);
-        let (file, mut file_bytes) = (&adoption.file, position);
+        let file = &adoption.file;
+        let mut file_bytes = position;
         let failed = |source| StorageError::disk(&self.wal_files.path(adoption.epoch), source);
         for part in &adoption.parts {
             index.add(AdoptedPart {

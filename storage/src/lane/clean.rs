@@ -205,7 +205,8 @@ impl Lane {
         self.take_over_notes(writer, group.request.key, &group.ranges, needed)
             .await?;
         run.cost_bytes += group.read_bytes;
-        let (is_last, is_own) = (group.settled.is_some(), self.needs_own_table(group));
+        let is_last = group.settled.is_some();
+        let is_own = self.needs_own_table(group);
         run.written.extend(run.group.take());
         if is_own {
             self.publish_cleaned(run).await?;

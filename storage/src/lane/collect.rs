@@ -43,7 +43,8 @@ impl Lane {
     /// reads the table any more. Large files are left to the task `delete`.
     pub(super) async fn collect_dead(&self) -> Result<bool, StorageError> {
         self.remove_abandoned().await;
-        let (mut at_once, mut later) = (Vec::new(), Vec::new());
+        let mut at_once = Vec::new();
+        let mut later = Vec::new();
         for obsolete in self.take_dead_tables() {
             let doomed = DoomedFile {
                 path: self.dir.join(names::table(obsolete.id)),

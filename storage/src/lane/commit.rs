@@ -75,7 +75,8 @@ impl Lane {
     }
 
     async fn write_commit(&self, commit: QueuedCommit) -> Result<(), StorageError> {
-        let (epoch, taken) = (commit.place.epoch, now());
+        let epoch = commit.place.epoch;
+        let taken = now();
         let Some(file) = self.wal_file(epoch).await else {
             return Ok(()); // The lane stopped during the wait, so nothing is acknowledged.
         };
@@ -95,7 +96,8 @@ impl Lane {
             // Another task has failed meanwhile. The owner knows, and expects nothing more.
             return Ok(());
         }
-        let (bytes, ended) = (commit.pieces.iter().map(|piece| piece.len()).sum(), now());
+        let bytes = commit.pieces.iter().map(|piece| piece.len()).sum();
+        let ended = now();
         let measured = CommitMeasurement {
             bytes,
             records: commit.records,

@@ -115,7 +115,8 @@ impl Lane {
         if file.links()? > 1 {
             return Ok(());
         }
-        let (mut bytes, mut appended) = (file.len()?, self.state.borrow().stats.appended_bytes);
+        let mut bytes = file.len()?;
+        let mut appended = self.state.borrow().stats.appended_bytes;
         // A sweep may have taken half of the deadline already.
         let patience = self.state.borrow().config.erase_deadline / 4;
         let has_time = || doomed.since.elapsed() < patience && !self.is_ending();
@@ -131,7 +132,8 @@ impl Lane {
                 (config.delete_piece_bytes * pieces).max(since / 100 * percent.clamp(150, 600))
             };
             bytes = bytes.saturating_sub(piece);
-            let (deleting, began) = (self.during(DiskActivity::Deletion), now());
+            let deleting = self.during(DiskActivity::Deletion);
+            let began = now();
             file.resize(bytes).await?;
             drop(deleting);
             let times = if is_quiet { 0 } else { PAUSE_TIMES };

@@ -43,7 +43,8 @@ impl Sweeps {
 impl State {
     /// Begins a sweep if one is due.
     pub(super) fn sweep_if_due(&mut self) {
-        let (sweeps, interval) = (&mut self.sweeps, self.config.erase_deadline / 2);
+        let sweeps = &mut self.sweeps;
+        let interval = self.config.erase_deadline / 2;
         let due = sweeps.due.get_or_insert(now() + interval.min(FIRST_SWEEP));
         if now() < *due || sweeps.next_table.is_some() {
             return;

@@ -103,7 +103,8 @@ impl Lane {
             clipped_parts: Vec::new(),
             written_ms: Some(memtable.appended_ms),
         };
-        let (mut entries, mut pace) = (Vec::new(), FlushPace::default());
+        let mut entries = Vec::new();
+        let mut pace = FlushPace::default();
         let all_bytes: u64 = parts.iter().map(|part| part.bytes).sum();
         pace.all_bytes = usize::try_from(all_bytes).expect("they are in memory");
         for group in self.group(parts) {
@@ -116,7 +117,8 @@ impl Lane {
         self.note_progress(100);
         let mut adopted = None;
         if let Some(adoption) = adoption {
-            let (table, epoch) = (self.state.borrow_mut().tables.take_id(), adoption.epoch);
+            let table = self.state.borrow_mut().tables.take_id();
+            let epoch = adoption.epoch;
             let file_bytes = self.write_index(table, memtable, &adoption).await?;
             entries.push(entry(table, file_bytes, adoption.merges));
             adopted = Some(AdoptedFile { table, epoch });
@@ -207,7 +209,8 @@ impl Lane {
                 writer.push(part.key, batch, part.keyed).await?;
                 self.pause_if_ahead(pace, batch.bytes.len()).await;
             }
-            let (epochs, producers) = (part.epochs.clone(), part.producers.clone());
+            let epochs = part.epochs.clone();
+            let producers = part.producers.clone();
             if writer.end_part(part.key, epochs, producers).await? {
                 writer.add_aborted(&part.aborted).await?;
             }
@@ -224,10 +227,8 @@ impl Lane {
         entries: &[TableEntry],
         adopted: Option<AdoptedFile>,
     ) -> Result<Vec<Rc<Table>>, StorageError> {
-        let (files, stride_bytes) = (
-            &self.table_files,
-            self.state.borrow().config.read_stride_bytes,
-        );
+        let files = &self.table_files;
+        let stride_bytes = self.state.borrow().config.read_stride_bytes;
         let mut tables = Vec::with_capacity(entries.len());
         for entry in entries {
             let path = self.dir.join(names::table(entry.id));
@@ -388,10 +389,12 @@ impl Part {
             .iter()
             .find(|notes| notes.memtable == memtable);
         let producers = notes.and_then(|notes| {
-            let (offset, bytes) = (notes.end, notes.producers.as_ref()?.bytes());
+            let offset = notes.end;
+            let bytes = notes.producers.as_ref()?.bytes();
             Some(ProducerState { offset, bytes })
         });
-        let (first, last) = (batches.first(), batches.last());
+        let first = batches.first();
+        let last = batches.last();
         let Some((first, last)) = first.zip(last) else {
             // If the log has batches in other tables, those tables have the state of the producers.
             let is_needed = |state: &ProducerState| {

@@ -168,7 +168,8 @@ impl State {
     fn gathering(&self, key: PartitionKey) -> Option<GatherJob> {
         let partition = self.partition(key).filter(|known| !known.keyed)?;
         let large = self.config.gathered_table_bytes;
-        let (mut first, mut bytes) = (0, 0);
+        let mut first = 0;
+        let mut bytes = 0;
         for (at, range) in partition.ranges.iter().enumerate() {
             let live = self.tables.get(range.table.id())?;
             let gathered = live.merges >= MERGES_MAX

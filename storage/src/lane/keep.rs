@@ -94,7 +94,8 @@ impl Lane {
     async fn keep_step(&self, keeper: &mut Keeper) -> Result<bool, StorageError> {
         let memtable = flushable(&self.state.borrow());
         if let Some(memtable) = memtable.filter(|_| !keeper.flush_waits) {
-            let (began, before) = (now(), self.state.borrow().stats.flushed_bytes);
+            let began = now();
+            let before = self.state.borrow().stats.flushed_bytes;
             match self.flush_memtable(&memtable).await {
                 Err(error) if error.is_no_space() => self.make_room(keeper, &error).await?,
                 Err(error) => return Err(error),

@@ -113,7 +113,8 @@ impl Lane {
     ) -> Result<bool, StorageError> {
         let count = range.part().notes.aborted_count;
         // Find the first one whose marker is not before `from`.
-        let (mut low, mut high) = (0, count);
+        let mut low = 0;
+        let mut high = count;
         while low < high {
             let middle = low.midpoint(high);
             let bytes = self.read_aborted(range, middle..middle + 1).await?;

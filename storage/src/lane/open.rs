@@ -149,7 +149,8 @@ impl Lane {
             lane.with_reserve(|| lane.write_manifest(&second)).await?;
         }
         if manifest.version < MANIFEST_VERSION {
-            let (from, to) = (manifest.version, MANIFEST_VERSION);
+            let from = manifest.version;
+            let to = MANIFEST_VERSION;
             tracing::info!(dir = %dir.display(), from, to, "converted the lane to the format of this version; earlier versions can no longer open it");
         }
         lane.keep_reserve().await;
@@ -183,7 +184,8 @@ impl LaneOpener {
             partition.log_end = partition.log_end.max(partition.log_start);
             partition.durable_end = partition.log_end;
             partition.producers_unseen = false;
-            let (start, end) = (partition.log_start, partition.log_end);
+            let start = partition.log_start;
+            let end = partition.log_end;
             partition.mem.take_below(start);
             if let Some(trimmed) = partition.trimmed() {
                 self.state.tables.trim(trimmed);

@@ -84,14 +84,16 @@ impl State {
 
     /// Whether the WAL has files to create, to replace or to leave.
     pub(super) fn files_need_care(&self) -> bool {
-        let (ring, epoch) = (&self.wal.ring, self.wal.place().epoch);
+        let ring = &self.wal.ring;
+        let epoch = self.wal.place().epoch;
         self.wal.missing_epoch().is_some() || ring.is_unfit(epoch) || ring.is_unfit(epoch + 1)
     }
 
     /// Continues in the next file if that is better, and has stale files flushed. Returns whether
     /// it did either.
     fn leave_unfit_files(&mut self) -> bool {
-        let (ring, epoch) = (&self.wal.ring, self.wal.place().epoch);
+        let ring = &self.wal.ring;
+        let epoch = self.wal.place().epoch;
         if ring.is_unfit(epoch) && !ring.is_unfit(epoch + 1) && self.wal.can_roll() {
             self.seal();
             self.wal.roll();

@@ -116,7 +116,8 @@ async fn see_batches(
 ) -> Result<(), StorageError> {
     let part = range.part();
     let (_, entry) = part.index_before(from);
-    let (mut position, end) = (entry.position, part.position + range.batch_bytes());
+    let mut position = entry.position;
+    let end = part.position + range.batch_bytes();
     let mut cursor = TableCursor::new(&range.table);
     while position < end {
         let bytes = cursor.batches_at(&(position..end)).await?;
@@ -217,7 +218,8 @@ impl LaneOpener {
 type ProducerHistory = (Option<(Offset, Vec<u8>)>, Vec<ProducedBatch>, Offset);
 
 async fn collect(source: ProducerSource) -> Result<ProducerHistory, StorageError> {
-    let (mut state, mut tail) = (None, Vec::new());
+    let mut state = None;
+    let mut tail = Vec::new();
     let mut see = |one: ProducerReplay<'_>| match one {
         ProducerReplay::State { offset, bytes } => state = Some((offset, bytes.to_vec())),
         ProducerReplay::Batch(batch) => tail.push(batch),

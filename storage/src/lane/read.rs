@@ -76,7 +76,8 @@ impl Batches {
         };
         let mut rest = partition.mem.batches_from(from);
         loop {
-            let (mut count, mut bytes) = (0, 0);
+            let mut count = 0;
+            let mut bytes = 0;
             for batch in rest.clone() {
                 let is_small = batch.bytes.len() < SMALL_BATCH_BYTES;
                 if !is_small || !fits(self.bytes + bytes, batch) {
@@ -85,7 +86,8 @@ impl Batches {
                 (count, bytes) = (count + 1, bytes + batch.bytes.len());
             }
             if count >= SMALL_BATCHES_MIN {
-                let (mut copy, mut last) = (BufMut::pooled(bytes), from);
+                let mut copy = BufMut::pooled(bytes);
+                let mut last = from;
                 for batch in rest.by_ref().take(count) {
                     copy.extend_from_slice(&batch.bytes);
                     last = batch.last_offset;
@@ -277,12 +279,14 @@ impl ColdRead {
     }
 
     async fn read_into(&self, batches: &mut Batches) -> Result<(), StorageError> {
-        let (readers, room) = (&self.lane.readers, self.max_bytes as u64);
+        let readers = &self.lane.readers;
+        let room = self.max_bytes as u64;
         if !self.whole_first && readers.borrow().exceeds(self.key, self.from, room) {
             return Ok(());
         }
         self.lane.size_cache(true);
-        let (mut next, mut is_sequential) = (self.from, false);
+        let mut next = self.from;
+        let mut is_sequential = false;
         let share = self.lane.reader_share();
         while next < self.upto {
             let stride = {
@@ -310,10 +314,8 @@ impl ColdRead {
                 readers.borrow_mut().note_too_large(self.key, at, bytes);
                 break;
             }
-            let (table, offsets) = (
-                &stride.range.table,
-                (self.key, batches.next_offset, read.next_offset),
-            );
+            let table = &stride.range.table;
+            let offsets = (self.key, batches.next_offset, read.next_offset);
             self.lane.cache.used(table, read.range.start);
             is_sequential |=
                 self.lane
@@ -399,7 +401,8 @@ impl ColdRead {
         least: u64,
         share: u64,
     ) -> Result<(Vec<Buf>, Range<u64>), StorageError> {
-        let (table, all) = (&stride.range.table, &stride.bytes);
+        let table = &stride.range.table;
+        let all = &stride.bytes;
         let known = self.lane.readers.borrow().place(self.key, from);
         let known = known.filter(|(id, position)| *id == table.id() && all.contains(position));
         let mut start = known.map_or(all.start, |(_, position)| position);
@@ -407,7 +410,8 @@ impl ColdRead {
         let mut least = least.max(BATCH_BYTES_MIN as u64) + u64::from(must_search) * SEARCH_BYTES;
         loop {
             let until = |bytes| all.end.min(start.saturating_add(bytes));
-            let (needed, read_end) = (start..until(least), until(least.max(share)));
+            let needed = start..until(least);
+            let read_end = until(least.max(share));
             let mut pieces = self
                 .lane
                 .cache
@@ -437,7 +441,8 @@ impl ColdRead {
         stride: &ReadStride,
         wanted: BatchRange,
     ) -> Option<TableRead> {
-        let (known, nonce) = (&stride.range.table, self.lane.nonce);
+        let known = &stride.range.table;
+        let nonce = self.lane.nonce;
         let table = Table::open_file(known.path().to_owned(), known.id(), nonce, known.file_bytes);
         let table = table.await.ok()?;
         let part = table.part(stride.range.part);
@@ -486,7 +491,9 @@ impl ColdRead {
 /// Cuts a batch that is incomplete off the last piece. Returns the bytes that it has cut, and the
 /// offset after the last batch. `None` if that piece has no whole batch.
 fn cut_to_batches(pieces: &mut [Buf]) -> Option<(u64, Offset)> {
-    let (last, mut end, mut next) = (pieces.last_mut()?, 0, None);
+    let last = pieces.last_mut()?;
+    let mut end = 0;
+    let mut next = None;
     while let Some(info) = last.get(end..).and_then(BatchHeader::read)
         && info.size_bytes <= last.len() - end
     {

@@ -28,7 +28,8 @@ const URGENT_PERCENT: u64 = 4;
 impl State {
     /// Whether the dead share of the tables is more than `beyond` points above the owner's bound.
     fn is_wasteful(&self, beyond: u64) -> bool {
-        let (waste, all) = (self.tables.waste_bytes(), self.tables.file_bytes());
+        let waste = self.tables.waste_bytes();
+        let all = self.tables.file_bytes();
         if self.is_short_of_space() {
             return waste > 0;
         }
@@ -97,7 +98,8 @@ impl Lane {
         };
         // Boxed, because it is rare.
         (spent && Box::pin(self.give_reserve()).await).then_some(())?;
-        let (state, free) = (self.state.borrow(), disk::free_bytes(&self.dir).ok()?);
+        let state = self.state.borrow();
+        let free = disk::free_bytes(&self.dir).ok()?;
         let mut due = state.rewrites_due();
         let live = due.find(|live| state.room_for_rewrite(live) <= free)?;
         Some(state.rewriting(live))

@@ -55,7 +55,8 @@ impl Lane {
     /// The partitions with records in these blocks, or in a table whose index can't be rebuilt.
     /// A cut at the offset removes them, and reads nothing that is damaged.
     pub fn lost_from(&self, blocks: &[DamagedBlock]) -> BTreeMap<PartitionKey, Offset> {
-        let (state, mut lost) = (self.state.borrow(), BTreeMap::new());
+        let state = self.state.borrow();
+        let mut lost = BTreeMap::new();
         let places = blocks.iter().map(|block| (block.table, block.position));
         let places = places.chain(state.with_lost_index());
         for (key, start) in places.flat_map(|place| state.ranges_at(place)) {
@@ -146,7 +147,8 @@ impl Lane {
         let Some((_, batches)) = stride.fetch(&run.bytes, copy).await else {
             return Ok(false);
         };
-        let (mut bytes, mut at) = (found.to_vec(), place(run.in_file.start));
+        let mut bytes = found.to_vec();
+        let mut at = place(run.in_file.start);
         for batch in streambus_proto::records::Batches::new(&batches).map_while(Result::ok) {
             let batch = batch.as_bytes();
             let Some(room) = bytes.get_mut(at..at + batch.len()) else {
@@ -223,8 +225,10 @@ impl Stride {
         block: &Range<u64>,
         copy: &mut impl AsyncFnMut(PartitionKey, Offset) -> Option<Buf>,
     ) -> Option<(usize, Vec<u8>)> {
-        let (mut offset, mut position) = (self.offset, self.bytes.start);
-        let (mut batches, mut found) = (Buf::from(Vec::new()), Vec::new());
+        let mut offset = self.offset;
+        let mut position = self.bytes.start;
+        let mut batches = Buf::from(Vec::new());
+        let mut found = Vec::new();
         while position < self.bytes.end {
             if batches.is_empty() {
                 batches = copy(self.key, offset).await?;

@@ -20,7 +20,8 @@ use crate::table::reader::Table;
 pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
     let mut scrub = Scrub::new(pace, now());
     while !lane.is_ending() {
-        let (passes, step) = (scrub.passes(), lane.next_step(&mut scrub));
+        let passes = scrub.passes();
+        let step = lane.next_step(&mut scrub);
         if scrub.passes() > passes {
             Box::pin(lane.verify_catalog()).await;
             Box::pin(lane.verify_manifest()).await;
@@ -164,7 +165,8 @@ impl Lane {
             // If the table has more damage, the next merge finds it.
             self.state.borrow_mut().tables.set_readable(table.id());
             self.keeper_wake.notify_one();
-            let (file, position) = (table.path().display(), bytes.start);
+            let file = table.path().display();
+            let position = bytes.start;
             tracing::info!(%file, position, "damaged bytes can be verified again");
         }
     }

@@ -178,7 +178,8 @@ impl State {
         partition.note_epoch(leader_epoch, base_offset);
         partition.appended_bytes += bytes as u64;
         self.stats.appended_bytes += bytes as u64;
-        let (commit_id, end) = (self.wal.place().commit_id, partition.log_end);
+        let commit_id = self.wal.place().commit_id;
+        let end = partition.log_end;
         match partition.commit {
             Some((id, at)) if id == commit_id => {
                 let known = self.open_ends.get_mut(at).expect("its end in this commit");
@@ -346,7 +347,8 @@ impl State {
     }
 
     pub(super) fn freeze_is_due(&self) -> bool {
-        let (open_bytes, wal_is_full) = (self.wal.open_bytes(), self.wal.is_full());
+        let open_bytes = self.wal.open_bytes();
+        let wal_is_full = self.wal.is_full();
         self.memtables
             .freeze_is_due(open_bytes, wal_is_full, &self.config)
     }

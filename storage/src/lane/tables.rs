@@ -55,7 +55,8 @@ pub(crate) struct LiveTable {
 impl LiveTable {
     /// Creates an entry for a table that no partition uses yet.
     pub(crate) fn new(table: Rc<Table>, sequence_end: u64, merges: u32) -> LiveTable {
-        let (bytes, parts) = (table.footer.part_bytes(), &table.footer.parts);
+        let bytes = table.footer.part_bytes();
+        let parts = &table.footer.parts;
         // A look-up of a key asks each table, so it does gain.
         let keyed = parts.iter().filter(|part| !part.filters.is_empty());
         let is_bulk = bytes >= BULK_TABLE_BYTES_MIN.max(BULK_PART_BYTES_MIN * parts.len() as u64)

@@ -45,7 +45,8 @@ impl TimestampHit {
     ) -> Result<Option<TimestampHit>, E> {
         // This is a binary search for the largest timestamp for which a record exists. It begins
         // with the upper bound, which is nearly always the result.
-        let (mut low, mut high) = (0, bound);
+        let mut low = 0;
+        let mut high = bound;
         let mut sought = high;
         let mut latest = None;
         while low <= high {

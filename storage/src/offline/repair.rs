@@ -243,7 +243,8 @@ async fn fill_table(
 ) -> Result<TableEntry, StorageError> {
     let id = manifest.next_table_id;
     manifest.next_table_id += 1;
-    let (nonce, config) = (Nonce(manifest.nonce), LaneConfig::default());
+    let nonce = Nonce(manifest.nonce);
+    let config = LaneConfig::default();
     let mut writer = TableWriter::create(dir, nonce, id, 1, &config).await?;
     for one in lost {
         for batch in holes.fill(*one) {
@@ -283,7 +284,8 @@ async fn rewrite(
         block_bytes: table.footer.block_bytes,
         ..LaneConfig::default()
     };
-    let (nonce, bytes) = (Nonce(manifest.nonce), table.footer.data_bytes);
+    let nonce = Nonce(manifest.nonce);
+    let bytes = table.footer.data_bytes;
     let mut writer = None;
     for (part, end) in holes.logs.parts(&table, &entry) {
         let keyed = !part.filters.is_empty();
@@ -309,7 +311,9 @@ async fn rewrite(
                     bytes: table.read_exactly(at).await?,
                 }],
                 Step::Lost { from, to, .. } => {
-                    let (key, start, end) = (part.key, from, to);
+                    let key = part.key;
+                    let start = from;
+                    let end = to;
                     holes.fill(LostRange { key, start, end })
                 }
             };

@@ -80,7 +80,8 @@ pub(super) async fn examine(
             let epochs = part.epochs.partition_point(|(_, begun)| *begun < end);
             let epochs = part.epochs.get(..epochs).unwrap_or_default();
             note_epochs(&mut examined.epochs, part.key, epochs);
-            let (key, start) = (part.key, part.start);
+            let key = part.key;
+            let start = part.start;
             if examined
                 .logs
                 .needed_of(LostRange { key, start, end })
@@ -138,7 +139,8 @@ async fn examine_data(
     for (part, end) in examined.logs.parts(table, entry) {
         // Notes that a repair rebuilds may know less than those of another replica.
         let notes = part.position + part.bytes..part.position + part.stored_bytes();
-        let (key, start) = (part.key, part.start);
+        let key = part.key;
+        let start = part.start;
         if hits(&bad, &notes)
             && examined
                 .logs

@@ -461,7 +461,9 @@ fn shared_part(dir: &Path, replaced: bool) -> (PathBuf, u64, LostRange) {
                 let picked = entry.replaced_parts.contains(&nth) == replaced;
                 // Large enough that the block in its middle is its own.
                 if picked && part.bytes > 3 * (4 << 10) {
-                    let (key, start, end) = (part.key, part.start, part.end);
+                    let key = part.key;
+                    let start = part.start;
+                    let end = part.end;
                     let middle = part.position + part.bytes / 2;
                     return (
                         table.path().to_owned(),

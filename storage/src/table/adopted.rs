@@ -51,7 +51,8 @@ impl FileRun {
             let holds = checksum(nonce, id, self.bytes.start, stored) == self.crc;
             return holds.then(|| vec![stored.clone()]);
         }
-        let (mut batches, mut at) = (Vec::new(), 0);
+        let mut batches = Vec::new();
+        let mut at = 0;
         while at < stored.len() {
             let size = BatchHeader::read(stored.get(at..)?)?.size_bytes;
             stored.get(at..at + size)?;
@@ -161,11 +162,13 @@ impl RunList {
     pub(crate) fn decode(bytes: &[u8], footer: &Footer) -> Result<RunList, MalformedBytes> {
         let data_end = footer.run_list.ok_or(MalformedBytes)?.position;
         let mut decoder = Decoder::new(bytes);
-        let (mut list, mut position) = (RunList::default(), 0);
+        let mut list = RunList::default();
+        let mut position = 0;
         for _ in 0..decoder.count(RUN_BYTES)? {
             let offset = Some(Offset(decoder.i64()?)).filter(|offset| offset.0 >= 0);
             let length = u64::from(decoder.u32()?);
-            let (start, stored) = (decoder.u64()?, u64::from(decoder.u32()?));
+            let start = decoder.u64()?;
+            let stored = u64::from(decoder.u32()?);
             let is_sized = stored == length || (stored > length && offset.is_some());
             let fits = position < footer.data_bytes
                 && position + length <= footer.block_at(position).end
@@ -182,7 +185,8 @@ impl RunList {
             position += length;
         }
         for _ in 0..decoder.count(SHADOW_BYTES)? {
-            let (topic, index) = (TopicId(decoder.uuid()?), decoder.i32()?);
+            let topic = TopicId(decoder.uuid()?);
+            let index = decoder.i32()?;
             list.shadows.push(Shadow {
                 key: PartitionKey { topic, index },
                 start: Offset(decoder.i64()?),
@@ -198,7 +202,8 @@ impl RunList {
 /// The ranges of the file to read for these runs, and where each run is in what they return. Runs
 /// on adjacent pages share a range.
 pub(crate) fn plan_reads(runs: &[FileRun]) -> (Vec<Range<u64>>, Vec<Range<usize>>) {
-    let (mut ranges, mut places) = (Vec::<Range<u64>>::new(), Vec::new());
+    let mut ranges = Vec::<Range<u64>>::new();
+    let mut places = Vec::new();
     let mut read_bytes = 0;
     for run in runs {
         let pages = run.pages();

@@ -390,7 +390,8 @@ mod tests {
             assert!(files.hold(1, &paths[1]).await.unwrap().is_none());
             let used = files.get(1, &paths[1]).await.unwrap();
             let waits = |id: usize| {
-                let (files, path) = (Rc::clone(&files), paths[id].clone());
+                let files = Rc::clone(&files);
+                let path = paths[id].clone();
                 spawn(async move { drop(files.get(id as u64, &path).await.unwrap()) })
             };
             let given_up = waits(2);

@@ -44,7 +44,8 @@ impl FilterKey {
     /// Uses the lane's hash of the key. It has a secret, so clients can't choose keys that all fall
     /// into the same page.
     pub(crate) fn new(hash: u128) -> FilterKey {
-        let (high, low) = ((hash >> 64) as u64, ((hash << 64) >> 64) as u64);
+        let high = (hash >> 64) as u64;
+        let low = ((hash << 64) >> 64) as u64;
         FilterKey {
             page: (high >> 32) as u32,
             bits: low,

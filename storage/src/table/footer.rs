@@ -427,7 +427,8 @@ fn decode_part(decoder: &mut Decoder<'_>, version: u16) -> Result<TablePart, Mal
     let filters = (0..filters)
         .map(|_| decode_filter())
         .collect::<Result<Vec<_>, _>>()?;
-    let (mut epochs, mut notes) = (Epochs::new(), Notes::default());
+    let mut epochs = Epochs::new();
+    let mut notes = Notes::default();
     if version > VERSION_BEFORE_NOTES {
         let count = decoder.count(EPOCH_BYTES)?;
         epochs.reserve_exact(count);

@@ -111,7 +111,8 @@ fn a_cursor_returns_each_batch_whole_and_reads_it_once() {
             let path = dir.path().join(names::table_new(1));
             let opened = Table::open_in(&files, path, 1, NONCE, file_bytes).await;
             let table = Rc::new(opened.unwrap());
-            let (mut cursor, mut rest) = (TableCursor::new(&table), 0..table.footer.data_bytes);
+            let mut cursor = TableCursor::new(&table);
+            let mut rest = 0..table.footer.data_bytes;
             for nth in 0..count {
                 let found = cursor.batches_at(&rest).await.unwrap();
                 let size = BatchHeader::read(&found).unwrap().size_bytes;
@@ -204,7 +205,8 @@ fn no_damaged_byte_is_returned() {
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
         let (table, _) = write_table(dir.path(), 1).await;
-        let (data_bytes, file_bytes) = (table.footer.data_bytes, table.file_bytes);
+        let data_bytes = table.footer.data_bytes;
+        let file_bytes = table.file_bytes;
         drop(table);
         let path = dir.path().join(names::table(1));
         let sound = std::fs::read(&path).unwrap();

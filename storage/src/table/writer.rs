@@ -97,7 +97,8 @@ impl TableWriter {
         batch: &MemBatch,
         keyed: bool,
     ) -> Result<(), StorageError> {
-        let (base, last) = (batch.base_offset, batch.last_offset);
+        let base = batch.base_offset;
+        let last = batch.last_offset;
         self.layout
             .add(key, base, last, batch.max_timestamp, &batch.bytes);
         if keyed {
@@ -231,7 +232,8 @@ impl TableWriter {
         let next = BufMut::with_capacity(self.next_write_bytes());
         let chunk = std::mem::replace(&mut self.chunk, next);
         let bytes: Buf = chunk.freeze();
-        let (file, position) = (Rc::clone(&self.file), self.position);
+        let file = Rc::clone(&self.file);
+        let position = self.position;
         self.position += bytes.len() as u64;
         let write = async move { file.write_at(position, &bytes).await };
         self.in_flight = Some(spawn_in(Queue::Background, write));

@@ -330,7 +330,8 @@ impl WalBuffer {
     pub(crate) fn seal(&mut self, now_ms: i64) -> Option<SealedCommit> {
         let mut open = self.open.take()?;
         open.take_padded(&mut self.chunk, BLOCK_BYTES);
-        let (place, length) = (self.place, open.bytes);
+        let place = self.place;
+        let length = open.bytes;
         open.header
             .extend_from_slice(&self.commit_header(length, now_ms));
         open.pieces.push(open.tail);

@@ -145,11 +145,13 @@ mod tests {
 
     /// A memtable of equal commits. Each has `count` batches of `bytes` for partitions in turn.
     fn filled(count: usize, bytes: usize, partitions: usize) -> Placement {
-        let (mut placement, mut place) = (Placement::default(), WalPlace::START);
+        let mut placement = Placement::default();
+        let mut place = WalPlace::START;
         while place.position < 60 << 20 {
             let mut at = 128;
             for slot in (0..partitions).cycle().take(count) {
-                let (topic, index) = (TopicId([1; 16]), slot as i32);
+                let topic = TopicId([1; 16]);
+                let index = slot as i32;
                 let position = place.position + at as u64;
                 placement.note_batch(
                     (slot, PartitionKey { topic, index }),

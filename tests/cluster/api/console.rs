@@ -16,10 +16,8 @@ fn the_console_is_served_unless_it_is_off_and_can_be_read_only() {
         let root = http.outside_the_api();
         for path in ["/", "/ui/topics/a%2Fb", "/console/main.js"] {
             let answer = root.send(&format!("GET {path}"), &Value::Null).unwrap();
-            let (status, policy) = (
-                answer.status().as_u16(),
-                answer.headers().get("content-security-policy"),
-            );
+            let status = answer.status().as_u16();
+            let policy = answer.headers().get("content-security-policy");
             let has_policy = format!("{policy:?}").contains("default-src 'none'");
             assert_eq!((status, has_policy), (page, page == 200), "{mode} {path}");
         }
@@ -50,7 +48,8 @@ fn one_node_shows_the_load_of_all_and_names_those_that_are_silent() {
     eventually("each core that leads has a rate", || {
         write();
         let load = http.get("/cluster/load");
-        let (cores, points) = (load["cores"].as_array().unwrap(), load["points"].as_array());
+        let cores = load["cores"].as_array().unwrap();
+        let points = load["points"].as_array();
         let last = points.unwrap().last().unwrap_or(&Value::Null);
         let has_rate = |core: &Value| is_positive(&core["requests"]);
         cores.iter().filter(|core| has_rate(core)).count() == 3

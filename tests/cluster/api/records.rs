@@ -6,7 +6,8 @@ use super::*;
 
 /// All records that a query finds, and the number of pages.
 fn read_all(http: &Http, query: &str) -> (Vec<Value>, usize) {
-    let (mut all, mut cursor) = (Vec::new(), String::new());
+    let mut all = Vec::new();
+    let mut cursor = String::new();
     for pages in 1..1_000 {
         let page = http.get(&format!("/topics/t/records?cursor={cursor}&{query}"));
         all.extend(page["items"].as_array().unwrap().iter().cloned());
@@ -139,7 +140,8 @@ fn a_key_has_its_latest_committed_value() {
         http.bare(404, "GET /topics/t/keys/never");
     };
     let mut client = client(broker.core);
-    let (timeout, config) = (Duration::from_mins(10), ProducerConfig::default());
+    let timeout = Duration::from_mins(10);
+    let config = ProducerConfig::default();
     let mut producer = client.transactional_producer("x", timeout, config).unwrap();
     producer.begin().unwrap();
     // A look-up that went back one record at a time would take minutes for these.

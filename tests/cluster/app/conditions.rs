@@ -95,7 +95,8 @@ fn a_claim_of_one_offset_fences_a_pipeline() {
 fn a_repeated_batch_gets_the_time_of_its_original() {
     on_a_node("stamped", async |cluster, topic| {
         set(&cluster, topic, ("message.timestamp.type", "LogAppendTime")).await;
-        let (mut client, partition) = (cluster.client(), TopicPartition::new(topic, 0));
+        let mut client = cluster.client();
+        let partition = TopicPartition::new(topic, 0);
         let (id, epoch) = client.init_producer_id().await.unwrap();
         let mut receipts = Vec::new();
         for sequence in [0, 1, 0, 1] {
@@ -149,7 +150,8 @@ fn the_trading_pipeline_survives_a_frozen_primary() {
     // Each has a runtime, and is frozen while that does not run.
     let [primary, standby] = [(); 2].map(|()| runtime());
     let sequence = async || trading::sequencer(&Cluster::connect(&address).await?).await;
-    let (mut first, mut second) = (pin!(sequence()), pin!(sequence()));
+    let mut first = pin!(sequence());
+    let mut second = pin!(sequence());
     let feed = async || trading::feed(&Cluster::connect(&address).await.unwrap()).await;
     std::thread::scope(|scope| {
         scope.spawn(|| run(async { feed().await.unwrap() }));
@@ -248,10 +250,8 @@ fn the_sequencer_of_the_guide_leads_after_a_restore() {
     let site = Site::new(PROGRAM);
     let [old, new] = [0, 1].map(|node| site.start(node, SMALL));
     let sequence_until = |node: &Broker, count| {
-        let (address, words) = (
-            node.core.to_string(),
-            ["topic", "produce", "feed", "-p", "0"],
-        );
+        let address = node.core.to_string();
+        let words = ["topic", "produce", "feed", "-p", "0"];
         good(node.core, &words, b"a trade");
         run(async {
             let cluster = Cluster::connect(&address).await.unwrap();

@@ -49,7 +49,8 @@ struct Follower(Child, Receiver<String>);
 impl Follower {
     fn start(site: &Site, line: &str) -> Follower {
         let mut child = site.command(line).stdout(Stdio::piped()).spawn().unwrap();
-        let (output, (sender, lines)) = (child.stdout.take().unwrap(), channel());
+        let output = child.stdout.take().unwrap();
+        let (sender, lines) = channel();
         let mut read = BufReader::new(output).lines().map_while(Result::ok);
         std::thread::spawn(move || read.try_for_each(|line| sender.send(line)));
         Follower(child, lines)
@@ -76,7 +77,8 @@ impl Drop for Follower {
 fn a_quiet_leader_delays_no_poll() {
     let site = Site::new(PROGRAM);
     let node = site.start(0, &format!("{SMALL} node.cores=2"));
-    let (mut client, mut writer) = (connect(&node), connect(&node));
+    let mut client = connect(&node);
+    let mut writer = connect(&node);
     create(&mut client, "t", &[&[0], &[1]], &[]);
     let bounds = FetchBounds {
         wait_ms_max: 25_000,
@@ -194,7 +196,8 @@ fn transactions_and_jobs_leave_a_frozen_node() {
             if round == 1 {
                 signal(trio.process, "STOP");
             }
-            let (began, mut tasks) = (Instant::now(), tokio::task::JoinSet::new());
+            let began = Instant::now();
+            let mut tasks = tokio::task::JoinSet::new();
             for (id, mut producer, mut jobs) in pairs {
                 tasks.spawn(async move {
                     let value = round.to_string();
@@ -242,7 +245,8 @@ fn all_clients_leave_a_frozen_node() {
             &format!("topic consume t --count 1000000 {flag} -b {address}"),
         )
     };
-    let (followers, is_done) = (flags.map(follow), AtomicBool::new(false));
+    let followers = flags.map(follow);
+    let is_done = AtomicBool::new(false);
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| keep_writing(client, &is_done));
         let _ends = Finally(|| is_done.store(true, Relaxed));
@@ -345,7 +349,8 @@ fn offsets(runtime: &Runtime, consumer: &mut StreamConsumer, count: usize) -> Ve
 
 /// The group `g` is at offset 150 of a log that was cut at 100, and has grown to 180 since.
 fn copies_of_the_groups_go_back_too(source: &mut Client, address: &str) {
-    let (site, partition) = (Site::new(PROGRAM), TopicPartition::new("t", 0));
+    let site = Site::new(PROGRAM);
+    let partition = TopicPartition::new("t", 0);
     let position = |client: &mut Client, group| {
         within(PATIENCE, || {
             let mut all = client
@@ -393,9 +398,11 @@ fn copies_of_the_groups_go_back_too(source: &mut Client, address: &str) {
 
 #[test]
 fn no_reader_skips_the_records_that_replace_lost_ones() {
-    let (site, settings) = (Site::new(PROGRAM), format!("{SMALL} {NODES}"));
+    let site = Site::new(PROGRAM);
+    let settings = format!("{SMALL} {NODES}");
     let mut nodes = site.cluster(&settings);
-    let (fourth, address) = (site.member(3, &settings), nodes[0].core.to_string());
+    let fourth = site.member(3, &settings);
+    let address = nodes[0].core.to_string();
     let good = |line: &str| site.good(&format!("{line} -b {address}"));
     let shows = |line: &str, text| await_text(&site, &format!("{line} -b {address}"), text);
     let follow = |line: &str| Follower::start(&site, &format!("{line} --follow -b {address}"));
@@ -407,7 +414,8 @@ fn no_reader_skips_the_records_that_replace_lost_ones() {
     write_values(&mut client, 0..100);
     good("query create copy --sql `INSERT INTO copy SELECT v FROM t`");
     good("query create sum --sql `INSERT INTO sums SELECT v, COUNT(*) AS n FROM t GROUP BY v`");
-    let (follower, runtime) = (follow("topic consume t"), runtime());
+    let follower = follow("topic consume t");
+    let runtime = runtime();
     let cluster = runtime.block_on(Cluster::connect(&address)).unwrap();
     let options = ConsumerOptions::of_topics(&["t"]);
     let mut consumer = cluster.consumer(options).unwrap();
@@ -481,10 +489,12 @@ fn a_consumer_begins_beside_a_leader_that_is_frozen_but_not_fenced() {
 
 #[test]
 fn a_mirror_leaves_a_frozen_node_of_its_source() {
-    let (source, site) = (Site::new(PROGRAM), Site::new(PROGRAM));
+    let source = Site::new(PROGRAM);
+    let site = Site::new(PROGRAM);
     let nodes = source.cluster(&format!("{SMALL} {NODES}"));
     let target = site.start(0, &format!("{SMALL} node.cores=1"));
-    let (mut client, at) = (connect(&nodes[1]), format!("-b {}", target.core));
+    let mut client = connect(&nodes[1]);
+    let at = format!("-b {}", target.core);
     create(&mut client, "t", &[&[0, 1000, 2000]], &[]);
     write_values(&mut client, 0..10);
     site.good(&format!(
@@ -502,7 +512,8 @@ fn a_mirror_leaves_a_frozen_node_of_its_source() {
 
 #[test]
 fn a_job_stream_tells_an_outage_from_an_empty_queue() {
-    let (site, settings) = (Site::new(PROGRAM), format!("{SMALL} node.cores=1"));
+    let site = Site::new(PROGRAM);
+    let settings = format!("{SMALL} node.cores=1");
     let node = site.start(0, &settings);
     create(&mut connect(&node), "t", &[&[0]], &[]);
     run(async {
@@ -538,7 +549,8 @@ fn calls_end_within_the_patience_while_the_only_node_is_frozen() {
             patience: Duration::from_secs(2),
             ..ClientConfig::default()
         };
-        let (address, security) = (node.core.to_string(), Security::default());
+        let address = node.core.to_string();
+        let security = Security::default();
         let patient = Cluster::connect(&address).await.unwrap();
         share_from_the_start(&patient, "g").await;
         write(&patient, "t", 0..1).await;

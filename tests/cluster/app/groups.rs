@@ -112,7 +112,8 @@ fn a_static_member_returns_without_a_rebalance() {
                 options.instance_id = Some(name.to_owned());
                 cluster.consumer(options).unwrap()
             };
-            let (restarted, mut other) = (join("a"), join("b"));
+            let restarted = join("a");
+            let mut other = join("b");
             until(async || (restarted.partitions().len(), other.partitions().len()) == (2, 2))
                 .await;
             let own = restarted.partitions();
@@ -178,15 +179,19 @@ async fn copy_some(
 #[test]
 fn copies_are_exact_through_aborts_rebalances_and_dropped_calls() {
     on_a_node("exact", async |cluster, topic| {
-        let (to, is_done) = (format!("{topic}-copy"), std::cell::Cell::new(false));
+        let to = format!("{topic}-copy");
+        let is_done = std::cell::Cell::new(false);
         cluster.client().create_topic(&to, 2, 1).await.unwrap();
-        let (joined, mut written) = (std::cell::Cell::new(0), 0);
+        let joined = std::cell::Cell::new(0);
+        let mut written = 0;
         let copy = async |seed: u64| {
             until(async || joined.get() + 1 >= seed).await;
             let mut options = ConsumerOptions::in_group(topic, &[topic]);
             options.commit_every = None;
-            let (mut consumer, mut dice) = (cluster.consumer(options).unwrap(), Dice(seed));
-            let (id, config) = (format!("{topic}-{seed}"), ProducerConfig::default());
+            let mut consumer = cluster.consumer(options).unwrap();
+            let mut dice = Dice(seed);
+            let id = format!("{topic}-{seed}");
+            let config = ProducerConfig::default();
             let mut producer = cluster
                 .exactly_once_producer(&id, PATIENCE, config)
                 .await

@@ -75,7 +75,8 @@ fn an_offset_of_a_deleted_topic_is_not_committed_for_its_namesake() {
 fn a_member_commits_in_its_hook_and_keeps_its_pauses() {
     on_a_node("hook", async |cluster, topic| {
         write(&cluster, topic, 0..100).await;
-        let (mut first, mut ends) = (manual_member(&cluster, topic, topic), BTreeMap::new());
+        let mut first = manual_member(&cluster, topic, topic);
+        let mut ends = BTreeMap::new();
         let mut count = 0;
         while ends.len() < 4 {
             match first.next_item().await.unwrap() {

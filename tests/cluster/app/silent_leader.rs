@@ -71,7 +71,8 @@ impl Stream for LossyStream {
 fn it_delays_no_job_and_no_acknowledgement_of_another_leader() {
     let site = Site::new(PROGRAM);
     let node = site.start(0, &format!("{SMALL} node.cores=2"));
-    let (mut client, is_silent) = (faults::connect(&node), Arc::new(AtomicBool::new(false)));
+    let mut client = faults::connect(&node);
+    let is_silent = Arc::new(AtomicBool::new(false));
     faults::create(&mut client, "t", &[&[0], &[1]], &[]);
     let first = client.router().brokers().min_by_key(|it| it.id).unwrap();
     let transport = Arc::new(LossyTcp(first.port, Arc::clone(&is_silent)));

@@ -33,7 +33,8 @@ impl CurtServer {
             address: listener.local_addr().unwrap(),
             requests: Arc::default(),
         };
-        let (home, requests) = (site.path(""), Arc::clone(&server.requests));
+        let home = site.path("");
+        let requests = Arc::clone(&server.requests);
         std::thread::spawn(move || {
             for mut stream in listener.incoming().flatten() {
                 let (head, body) = request(&stream);
@@ -54,7 +55,8 @@ impl CurtServer {
     fn run(&self, site: &Site, line: &str) -> CommandOutput {
         let credentials = "[default]\naws_access_key_id=of-the-file\naws_secret_access_key=s\n";
         std::fs::write(site.path("credentials"), credentials).unwrap();
-        let (mut command, url) = (site.command(line), format!("http://{}", self.address));
+        let mut command = site.command(line);
+        let url = format!("http://{}", self.address);
         command.env_clear().env("XDG_CONFIG_HOME", site.path(""));
         command.env("AWS_ENDPOINT_URL", &url);
         command.env("AWS_METADATA_ENDPOINT", &url);
@@ -68,7 +70,8 @@ fn header<'a>(head: &'a str, name: &str) -> Option<&'a str> {
 }
 
 fn request(stream: &TcpStream) -> (String, Vec<u8>) {
-    let (mut reader, mut head) = (BufReader::new(stream), String::new());
+    let mut reader = BufReader::new(stream);
+    let mut head = String::new();
     while reader.read_line(&mut head).unwrap_or(0) > 2 {}
     let length = header(&head, "content-length: ").map_or(0, |it| it.parse().unwrap());
     let mut body = vec![0; length];
@@ -105,7 +108,8 @@ fn answer(
             let Ok(mut bytes) = std::fs::read(file) else {
                 return empty("404 Not Found");
             };
-            let (size, last) = (bytes.len(), header(head, "range: bytes=0-").unwrap());
+            let size = bytes.len();
+            let last = header(head, "range: bytes=0-").unwrap();
             bytes.truncate(last.parse::<usize>().unwrap().saturating_add(1));
             let range = format!("Content-Range: bytes 0-{}/{size}", bytes.len() - 1);
             (format!("206 Partial Content\r\n{range}"), bytes)

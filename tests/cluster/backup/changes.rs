@@ -26,10 +26,8 @@ fn a_recreated_topic_starts_anew_and_lost_offsets_are_named() {
     );
 
     let mut new = Node::start(&site, 1);
-    let (restored, id) = (
-        new.good("backup restore --from b"),
-        before["id"].as_str().unwrap(),
-    );
+    let restored = new.good("backup restore --from b");
+    let id = before["id"].as_str().unwrap();
     assert!(
         restored
             .errors

@@ -26,7 +26,8 @@ fn a_position_in_a_compacted_topic_is_never_ahead_of_its_rows() {
     // The connector goes on while this one is copied.
     streambus_harness::topics::fill(old.broker.node, "archive", 1, 8);
     old.good("topic alter archive --set cleanup.policy=compact --set min.compaction.lag.ms=1h");
-    let (mut writer, mut rows) = (client(old.broker.core), 0_u32);
+    let mut writer = client(old.broker.core);
+    let mut rows = 0_u32;
     let mut connector = writer.producer(ProducerConfig::default());
     let mut copy_a_row = || {
         rows += 1;
@@ -73,10 +74,8 @@ fn restore_anew(node: &mut Node, flags: &str) -> String {
 #[test]
 fn backups_of_a_busy_cluster_tear_no_transaction_and_their_groups_fit() {
     let site = Site::new(PROGRAM);
-    let (mut old, mut new) = (
-        Node::start_with(&site, 0, "node.cores=2"),
-        Node::start(&site, 1),
-    );
+    let mut old = Node::start_with(&site, 0, "node.cores=2");
+    let mut new = Node::start(&site, 1);
     bank::open(&mut old.client);
     let kinds = ["", " --topics credits|debits|orders"];
     let (times, _) = bank::while_busy(old.broker.core, || {
@@ -105,7 +104,8 @@ fn backups_of_a_busy_cluster_tear_no_transaction_and_their_groups_fit() {
 #[test]
 fn a_partition_that_ends_early_takes_its_transactions_out_of_all_others() {
     let site = Site::new(PROGRAM);
-    let (mut old, mut new) = (Node::start(&site, 0), Node::start(&site, 1));
+    let mut old = Node::start(&site, 0);
+    let mut new = Node::start(&site, 1);
     bank::open(&mut old.client);
     bank::transfer(&mut old.client, "ann", 0..2, |_| true);
     eventually("the second commit has its marker", || {

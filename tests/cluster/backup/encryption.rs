@@ -4,13 +4,15 @@ use super::*;
 
 #[test]
 fn keys_rotate_and_no_other_key_reads_or_writes_a_place() {
-    let (site, home) = (Site::new(PROGRAM), tempfile::tempdir().unwrap());
+    let site = Site::new(PROGRAM);
+    let home = tempfile::tempdir().unwrap();
     let [old, both, new] = ["1", "21", "2"].map(|digits| {
         let lines: Vec<_> = digits.chars().map(|it| it.to_string().repeat(64)).collect();
         std::fs::write(home.path().join(digits), lines.join("\n")).unwrap();
         format!("--key-file {}", home.path().join(digits).display())
     });
-    let (mut node, place) = (Node::start(&site, 0), home.path().join("b"));
+    let mut node = Node::start(&site, 0);
+    let place = home.path().join("b");
     let [to, from] = ["create --to", "--from"].map(|it| format!("{it} {}", place.display()));
     node.good("topic create secrets -p 1");
     node.write("secrets", "secret-one");

@@ -76,7 +76,8 @@ fn a_trimmed_compacted_topic_is_restored_and_a_refused_one_blocks_no_other() {
         .unwrap();
     old.good("topic alter trimmed --set cleanup.policy=compact");
     old.back_up();
-    let (chunk, aside) = (chunk_with(&site, "unique"), site.path("aside"));
+    let chunk = chunk_with(&site, "unique");
+    let aside = site.path("aside");
     std::fs::rename(&chunk, &aside).unwrap();
 
     let mut new = Node::start(&site, 1);

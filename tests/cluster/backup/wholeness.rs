@@ -292,10 +292,8 @@ fn busy_queries_continue_after_a_restore_and_double_no_row() {
                 .success()
         );
     }
-    let (is_over, mut writer) = (
-        std::sync::Arc::new(AtomicBool::new(false)),
-        client(old.broker.core),
-    );
+    let is_over = std::sync::Arc::new(AtomicBool::new(false));
+    let mut writer = client(old.broker.core);
     let shared = std::sync::Arc::clone(&is_over);
     let writing = std::thread::spawn(move || {
         let mut producer = writer.producer(ProducerConfig::default());

@@ -32,13 +32,15 @@ fn record(value: &str) -> Value {
 
 #[track_caller]
 fn promptly(http: &Http, line: &str, body: &Value) {
-    let (began, (status, text)) = (Instant::now(), http.text(line, body));
+    let began = Instant::now();
+    let (status, text) = http.text(line, body);
     assert_eq!(status, 200, "{line}: {text}");
     assert!(began.elapsed() < PROMPTLY, "{line}: {:?}", began.elapsed());
 }
 
 fn the_others_are_served(bed: &Bed) {
-    let (probe, shop) = (bed.stranger(0).outside_the_api(), bed.tenant().http());
+    let probe = bed.stranger(0).outside_the_api();
+    let shop = bed.tenant().http();
     for line in ["GET /health/live", "GET /health/ready", "GET /metrics"] {
         promptly(&probe, line, &Value::Null);
     }
@@ -66,7 +68,8 @@ fn beside_silent_connections(bed: &Bed) {
 fn beside_throttled_writers(bed: &Bed) {
     let slow = bed.add_tenant("slow", "--bytes-per-second=1024");
     slow.good("topic create t -p 3 -r 3");
-    let (slow, body) = (slow.http(), record(&"v".repeat(60_000)));
+    let slow = slow.http();
+    let body = record(&"v".repeat(60_000));
     let written = AtomicUsize::new(0);
     thread::scope(|scope| {
         let write = || match slow.text("POST /topics/t/records", &body) {
@@ -110,7 +113,8 @@ fn a_tenant_tails_beside_the_tails_of_another(bed: &Bed) {
 }
 
 fn beside_wrong_passwords(bed: &Bed) {
-    let (new, outdated) = (bed.add_user("shop/new"), bed.user("slow/boss").http());
+    let new = bed.add_user("shop/new");
+    let outdated = bed.user("slow/boss").http();
     let failures = || bed.site().logs().matches("a login failed").count();
     let before = failures();
     thread::scope(|scope| {

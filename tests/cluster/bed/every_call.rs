@@ -79,7 +79,8 @@ fn assert_none_lacks_a_row(lacking: &[String]) {
 
 #[test]
 fn each_command_has_a_row() {
-    let (rows, mut lacking) = (proofs(), Vec::new());
+    let rows = proofs();
+    let mut lacking = Vec::new();
     for leaf in leaves() {
         let uses_a_cluster = leaf.has("--bootstrap") || leaf.has("--admin");
         let proves = |row: &Row| {
@@ -95,9 +96,11 @@ fn each_command_has_a_row() {
 
 #[test]
 fn each_route_of_the_api_has_a_row() {
-    let (site, proven) = (Site::new(PROGRAM), proven_routes());
+    let site = Site::new(PROGRAM);
+    let proven = proven_routes();
     let node = site.start(0, "node.cores=1");
-    let (document, mut lacking) = (Http::to("http", &node).get("/openapi.json"), Vec::new());
+    let document = Http::to("http", &node).get("/openapi.json");
+    let mut lacking = Vec::new();
     for (route, methods) in document["paths"].as_object().unwrap() {
         for method in methods
             .as_object()
@@ -119,7 +122,8 @@ fn each_route_of_the_api_has_a_row() {
 #[test]
 fn each_route_outside_the_api_has_a_row() {
     // No document lists these, so they come from the calls of `Router::route` in the source.
-    let (proven, mut routes) = (proven_routes(), Vec::new());
+    let proven = proven_routes();
+    let mut routes = Vec::new();
     for folder in ["src", "ops"].map(source) {
         for file in files(&folder, "rs") {
             let is_test = file
@@ -152,7 +156,9 @@ fn each_route_of_the_registry_has_a_row() {
             let (method, rest) = line.trim_start().strip_prefix("(\"")?.split_once('"')?;
             Some((method, rest.split_once('[')?.1.split_once(']')?.0))
         });
-    let (arms, proven, mut lacking) = (arms.collect::<Vec<_>>(), proven_routes(), Vec::new());
+    let arms = arms.collect::<Vec<_>>();
+    let proven = proven_routes();
+    let mut lacking = Vec::new();
     assert!(arms.len() > 25, "the routes are found: {arms:?}");
     for (method, pattern) in arms {
         let is_proof = |(own, path): &(String, String)| {

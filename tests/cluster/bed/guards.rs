@@ -38,7 +38,8 @@ fn logins_end_and_secrets_and_names_stay_in_their_place() {
     let bed = Bed::stopped(PROGRAM, settings);
     let token = issuer_for(bed.site(), "admin");
     bed.start_all();
-    let (admin, site) = (bed.admin(), bed.site());
+    let admin = bed.admin();
+    let site = bed.site();
     add_topics(&admin.http(), &["t"]);
 
     let by_token = bed
@@ -129,7 +130,8 @@ fn events_have_the_callers_port(bed: &Bed) {
         ("api/v1/tenants", json!({"id": "x"}), "api", "HTTP"),
     ] {
         let socket = TcpStream::connect(site.addresses(1).admin).unwrap();
-        let (port, body) = (socket.local_addr().unwrap().port(), body.to_string());
+        let port = socket.local_addr().unwrap().port();
+        let body = body.to_string();
         let mut stream = StreamOwned::new(
             tls::connection_to(config.clone(), "localhost").unwrap(),
             socket,
@@ -149,7 +151,8 @@ fn events_have_the_callers_port(bed: &Bed) {
 }
 
 fn names_stay_text(bed: &Bed) {
-    let (admin, name) = (bed.admin(), "a\x1b[2J\nb");
+    let admin = bed.admin();
+    let name = "a\x1b[2J\nb";
     let seek = format!("POST /groups/{}/seek", escaped(name));
     admin
         .http()
@@ -172,7 +175,8 @@ fn names_stay_text(bed: &Bed) {
 }
 
 fn javas_settings_are_a_profile(bed: &Bed) {
-    let (site, bootstrap) = (bed.site(), bed.admin().bootstrap());
+    let site = bed.site();
+    let bootstrap = bed.admin().bootstrap();
     let pem = fs::read_to_string(site.path("ca.pem"))
         .unwrap()
         .replace('\n', " \\\n ");

@@ -81,7 +81,8 @@ fn look_up(tenant: &User<'_>) {
 
 fn append(tenant: &User<'_>) {
     tenant.good("topic create t");
-    let (mut client, mut builder) = (tenant.client(), BatchBuilder::new(Codec::None));
+    let mut client = tenant.client();
+    let mut builder = BatchBuilder::new(Codec::None);
     let timestamp = std::time::UNIX_EPOCH
         .elapsed()
         .unwrap()
@@ -93,7 +94,8 @@ fn append(tenant: &User<'_>) {
         value: Some(noise().as_bytes()),
         ..NewRecord::default()
     });
-    let (id, batch) = (client.wait_for_topic("t").unwrap().id, builder.build());
+    let id = client.wait_for_topic("t").unwrap().id;
+    let batch = builder.build();
     let mut append = |end| client.append_at(&TopicPartition::new("t", 0), id, Offset(end), &batch);
     let is_full = |code| code == Some(ErrorCode::PolicyViolation);
     assert_throttled(|end| {

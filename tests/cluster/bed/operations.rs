@@ -59,7 +59,8 @@ fn await_everywhere(bed: &Bed, user: &User<'_>, line: &str) {
 }
 
 fn each_face_has_its_own_words(bed: &Bed) {
-    let (admin, http) = (bed.admin(), bed.admin().http());
+    let admin = bed.admin();
+    let http = bed.admin().http();
     let check = |(command, flags), (status, route, body): (u16, &str, Value), fields: &str| {
         refused(&admin, command, flags);
         let message = http.expect(status, route, &body)["error"]["message"].to_string();
@@ -134,7 +135,8 @@ fn a_tenant_learns_only_its_own_limits(bed: &Bed) {
 }
 
 fn client_quotas_are_the_same(bed: &Bed) {
-    let (admin, http) = (bed.admin(), bed.admin().http());
+    let admin = bed.admin();
+    let http = bed.admin().http();
     let route = "/client-quotas?user=shop/till&default_client_id=true";
     let patch = |status, more: &str, quotas: Value| {
         http.expect(
@@ -180,7 +182,8 @@ fn client_quotas_are_the_same(bed: &Bed) {
 }
 
 fn unfreezing_makes_a_topic_writable(bed: &Bed) {
-    let (admin, http) = (bed.admin(), bed.admin().http());
+    let admin = bed.admin();
+    let http = bed.admin().http();
     admin.good("topic create frozen -p 1");
     let freeze = MirrorChange::Freeze("a promotion".to_owned());
     admin
@@ -209,7 +212,8 @@ fn unfreezing_makes_a_topic_writable(bed: &Bed) {
 fn restart_safety_needs_sight_of_all(bed: &Bed) {
     const ASK: &str = "node restart-safety 1";
     const BLIND: &str = "may not describe every topic";
-    let (admin, olga) = (bed.admin(), bed.add_user("olga"));
+    let admin = bed.admin();
+    let olga = bed.add_user("olga");
     bed.await_health();
     let verdict = admin.json(ASK);
     assert_eq!(verdict, admin.http().get("/nodes/1/restart-safety"));
@@ -238,7 +242,8 @@ fn restart_safety_needs_sight_of_all(bed: &Bed) {
 }
 
 fn a_hidden_transaction_does_not_hang(bed: &Bed) {
-    let (admin, hank) = (bed.admin(), bed.add_user("hank"));
+    let admin = bed.admin();
+    let hank = bed.add_user("hank");
     admin.good("acl create --user hank --cluster --topic frozen --operation all");
     await_everywhere(bed, &hank, "topic describe frozen");
     let mut client = admin.client();
@@ -261,7 +266,8 @@ fn a_hidden_transaction_does_not_hang(bed: &Bed) {
 }
 
 fn an_absent_node_leaves_named_gaps(bed: &Bed) {
-    let (admin, http) = (bed.admin().on(0), bed.admin().on(0).http());
+    let admin = bed.admin().on(0);
+    let http = bed.admin().on(0).http();
     let seek = json!({"to": "start", "topics": ["single"]});
     for group in 0..GROUPS {
         http.expect(200, &format!("POST /groups/g{group}/seek"), &seek);

@@ -90,7 +90,8 @@ fn play_all(bed: &Bed, files: &[impl AsRef<Path>], is_audited: bool) {
 
 impl Player<'_> {
     fn try_without_rights(&mut self, row: &Row) {
-        let (nobody, trail) = (self.bed.user(NOBODY), Trail::from_now(self.bed, NOBODY));
+        let nobody = self.bed.user(NOBODY);
+        let trail = Trail::from_now(self.bed, NOBODY);
         let checked = match self.call(row, &nobody) {
             Ok(said) => Err(format!("is not refused: {said}")),
             Err(said) => trail
@@ -106,7 +107,9 @@ impl Player<'_> {
         if self.is_audited && needs(row, "denial") {
             self.try_without_rights(row);
         }
-        let (admin, tenant, other) = (self.bed.admin(), self.bed.tenant(), self.other);
+        let admin = self.bed.admin();
+        let tenant = self.bed.tenant();
+        let other = self.other;
         if row.who == Who::Closed {
             let answer = self.call(row, &tenant);
             let is_refusal = |said: &String| REFUSALS.iter().any(|words| said.contains(words));
@@ -134,7 +137,8 @@ impl Player<'_> {
             };
             match answer.and_then(|said| trail.map_or(Ok(()), |it| it.shows(true)).map(|()| said)) {
                 Ok(said) => {
-                    let (place, took) = (&row.place, began.elapsed());
+                    let place = &row.place;
+                    let took = began.elapsed();
                     println!("{place} in {took:.1?}: {:.200}", said.replace('\n', " "));
                     if let Ok(value) = said.parse() {
                         self.answers.insert(user.login().to_owned(), value);
@@ -159,7 +163,9 @@ impl Player<'_> {
     }
 
     fn fail(&mut self, row: &Row, user: &User<'_>, why: &str) {
-        let (place, call, login) = (&row.place, &row.call, user.login());
+        let place = &row.place;
+        let call = &row.call;
+        let login = user.login();
         let failure = format!("{place}: `{call}` as {login}: {:.3000}", why.trim());
         println!("FAILED {failure}");
         self.failures.push(failure);
@@ -177,7 +183,8 @@ impl Player<'_> {
                 (status, text) => Err(format!("{status} {text}")),
             };
         }
-        let (line, input) = (self.filled(&row.call, user), input.replace("\\n", "\n"));
+        let line = self.filled(&row.call, user);
+        let input = input.replace("\\n", "\n");
         if let Some(step) = line.strip_prefix('@') {
             self.step(step, user);
         } else if let Some(line) = line.strip_suffix(" &") {
@@ -200,7 +207,8 @@ impl Player<'_> {
 
     /// Replaces the variables of a text.
     fn filled(&self, text: &str, user: &User<'_>) -> String {
-        let (site, shown) = (self.bed.site(), |path: &Path| path.display().to_string());
+        let site = self.bed.site();
+        let shown = |path: &Path| path.display().to_string();
         let variables: [(&str, &dyn Fn() -> String); 12] = [
             ("$login", &|| user.login().to_owned()),
             ("$word", &|| user.login().replace('/', "-")),
@@ -267,7 +275,8 @@ impl Player<'_> {
             ("health", "") => self.bed.await_health(),
             ("end", "") => assert!(self.end_commands(), "a command with & has ended early"),
             ("transactional-id", id) => {
-                let (mut client, config) = (user.client(), ProducerConfig::default());
+                let mut client = user.client();
+                let config = ProducerConfig::default();
                 drop(
                     client
                         .transactional_producer(id, AWAITED_MAX, config)

@@ -70,14 +70,16 @@ fn rare_sql_is_answered_or_refused() {
 #[test]
 fn a_share_group_changes_and_shows_only_the_topics_of_its_caller() {
     let bed = small_bed();
-    let (admin, topics) = (bed.admin(), ["open", "secret"]);
+    let admin = bed.admin();
+    let topics = ["open", "secret"];
     for topic in topics {
         admin.good(&format!("topic create {topic} -p 1"));
         admin.feed(&format!("topic produce {topic}"), "a\nb");
     }
     admin.good("acl create --user ann --operation all --topic open --group crew");
     admin.good("group seek crew --share --to=1 -t open -t secret");
-    let (mut client, mut ann) = (admin.client(), bed.user("ann").client());
+    let mut client = admin.client();
+    let mut ann = bed.user("ann").client();
     let earlier = client.export_share_progress("crew").unwrap();
     admin.good("group seek crew --to=2");
     let mut starts = || {
@@ -159,7 +161,8 @@ fn a_transaction_takes_all_partitions_of_a_request_or_none() {
         transaction_timeout_ms: 600_000,
         ..InitProducerIdRequest::default()
     };
-    let (mut wire, mut producer) = (bed.admin().wire(), (-1, -1));
+    let mut wire = bed.admin().wire();
+    let mut producer = (-1, -1);
     eventually("the coordinator serves", || {
         wire.ask(&init, 2, |it| {
             producer = (it.producer_id, it.producer_epoch);

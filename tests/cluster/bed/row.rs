@@ -51,7 +51,8 @@ impl Row {
 
     pub(crate) fn parse(place: &str, line: &str) -> Option<Row> {
         let (who, rest) = line.split_once(' ')?;
-        let (is_refused, who) = (who.starts_with('!'), who.trim_start_matches('!'));
+        let is_refused = who.starts_with('!');
+        let who = who.trim_start_matches('!');
         let login = who.strip_prefix("as:");
         let who = match who {
             _ if login.is_some() => Who::Named,

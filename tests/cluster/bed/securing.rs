@@ -31,10 +31,8 @@ fn schema_status(http: &Http) -> u16 {
 
 #[test]
 fn the_registry_rest_and_queries_outlast_each_step() {
-    let (site, ports) = (
-        Site::with_certificates(PROGRAM),
-        [(); 3].map(|()| free_range(2)),
-    );
+    let site = Site::with_certificates(PROGRAM);
+    let ports = [(); 3].map(|()| free_range(2));
     let open = |node: usize| {
         format!(
             "{QUICK} listeners.main.port={} listeners.main.core_port_first={}",

@@ -292,7 +292,8 @@ impl<'t> Maker<'t> {
     /// This entry with each number. Encoding each anew would take minutes in a test program.
     fn numbered(&self) -> Vec<u8> {
         let mut block = self.out.repeat(NAMES);
-        let (distinct, length) = (DISTINCT.as_slice(), self.out.len());
+        let distinct = DISTINCT.as_slice();
+        let length = self.out.len();
         for position in &self.names {
             for (entry, (name, _)) in block[*position..].chunks_mut(length).zip(distinct) {
                 entry[..5].copy_from_slice(name);

@@ -139,7 +139,8 @@ pub(super) fn unknown(page: &Page, flags: &BTreeSet<String>) -> Vec<String> {
         }
     }
     for text in page.blocks(&["toml"]) {
-        let (path, text) = ("a toml block".to_owned(), text.to_owned());
+        let path = "a toml block".to_owned();
+        let text = text.to_owned();
         results.push(load(Some(SettingsFile { path, text }), Vec::new()));
     }
     results.into_iter().filter_map(Result::err).collect()

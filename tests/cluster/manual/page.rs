@@ -42,7 +42,8 @@ impl Page {
     }
 
     pub(super) fn parse(path: &str, text: &str) -> Page {
-        let (mut blocks, mut prose) = (Vec::new(), String::new());
+        let mut blocks = Vec::new();
+        let mut prose = String::new();
         let mut lines = text.lines();
         while let Some(line) = lines.next() {
             let Some(kind) = line.trim_start().strip_prefix("```") else {
@@ -99,7 +100,9 @@ impl Page {
 
 /// Splits a line into commands and words, much as a shell does. Drops comments and redirections.
 fn commands(line: &str) -> Vec<Vec<String>> {
-    let (mut found, mut words, mut word) = (Vec::new(), Vec::new(), String::new());
+    let mut found = Vec::new();
+    let mut words = Vec::new();
+    let mut word = String::new();
     let mut quote = None;
     for letter in line.chars().chain([' ']) {
         match letter {

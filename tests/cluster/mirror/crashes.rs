@@ -21,7 +21,8 @@ fn kill(mut child: Child) {
 }
 
 fn failback(old: &Side, new: &Side) -> String {
-    let (port, folder) = (new.port, old.path("tail"));
+    let port = new.port;
+    let folder = old.path("tail");
     format!(
         "mirror failback back --source 127.0.0.1:{port} --save-to {}",
         folder.display()
@@ -30,7 +31,8 @@ fn failback(old: &Side, new: &Side) -> String {
 
 /// Two clusters that both have `a b` in topic `t`.
 fn linked() -> (Side, Side) {
-    let (old, new) = (Side::new(), Side::new());
+    let old = Side::new();
+    let new = Side::new();
     old.good("topic create t -p 1");
     old.write("t", "a b");
     new.link("dr", &old, "");
@@ -52,7 +54,8 @@ fn a_failover_and_a_failback_outlast_their_commands_and_their_nodes() {
     new.write("t", "c");
 
     // The open transaction holds the failback between its steps.
-    let (mut client, config) = (old.client(), ProducerConfig::default());
+    let mut client = old.client();
+    let config = ProducerConfig::default();
     let mut producer = client
         .transactional_producer("x", Duration::from_mins(10), config)
         .unwrap();

@@ -45,7 +45,8 @@ fn saved_lines(report: &Value, topic: &str) -> Vec<Value> {
 
 #[test]
 fn a_failover_takes_back_what_a_lagging_partition_would_tear_and_saves_it() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     transfer(&source, 0..3);
     mirror.link("dr", &source, "--bandwidth 200kB");
@@ -100,7 +101,8 @@ fn a_failover_takes_back_what_a_lagging_partition_would_tear_and_saves_it() {
 
 #[test]
 fn a_mirror_compacts_only_up_to_its_last_whole_cut() {
-    let (mut source, mirror) = (Side::new(), Side::with(EAGER));
+    let mut source = Side::new();
+    let mirror = Side::with(EAGER);
     source.good("topic create credits -p 2 -c cleanup.policy=compact -c max.compaction.lag.ms=1");
     source.good("topic alter credits -c min.cleanable.dirty.ratio=0");
     source.good("topic create witness -p 1 -c cleanup.policy=compact -c max.compaction.lag.ms=1");
@@ -127,7 +129,8 @@ fn a_mirror_compacts_only_up_to_its_last_whole_cut() {
 
 #[test]
 fn a_failover_waits_for_no_replica_and_one_that_returns_drops_its_tail() {
-    let (mut source, site) = (Side::new(), Site::new(PROGRAM));
+    let mut source = Side::new();
+    let site = Site::new(PROGRAM);
     let mut nodes = together(|node| Some(site.member(node, "node.cores=1")));
     let on = |node: &Option<Broker>, line: &str| {
         let words: Vec<_> = line.split(' ').collect();
@@ -160,7 +163,8 @@ fn a_failover_waits_for_no_replica_and_one_that_returns_drops_its_tail() {
 
 #[test]
 fn transactions_with_a_stopped_topic_are_named_and_rewind_no_other() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     transfer(&source, 0..3);
     mirror.link("dr", &source, "");
@@ -183,7 +187,8 @@ fn transactions_with_a_stopped_topic_are_named_and_rewind_no_other() {
 
 #[test]
 fn a_failover_goes_back_to_the_cut_after_its_link_was_deleted() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     transfer(&source, 0..3);
     mirror.link("dr", &source, "--bandwidth 200kB");
@@ -201,7 +206,8 @@ fn a_failover_goes_back_to_the_cut_after_its_link_was_deleted() {
 
 #[test]
 fn a_cut_is_whole_only_with_the_input_of_its_transactions() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     transfer(&source, 0..3);
     mirror.link("dr", &source, "--bandwidth 200kB");
@@ -226,7 +232,8 @@ fn a_cut_is_whole_only_with_the_input_of_its_transactions() {
 
 #[test]
 fn transactions_with_a_topic_that_is_copied_anew_are_named() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     source.write_bulk("debits", 400);
     transfer(&source, 0..3);
@@ -251,7 +258,8 @@ fn transactions_with_a_topic_that_is_copied_anew_are_named() {
 
 #[test]
 fn a_plain_topic_without_a_leader_stops_no_cut() {
-    let (site, mirror) = (Site::new(PROGRAM), Side::new());
+    let site = Site::new(PROGRAM);
+    let mirror = Side::new();
     let mut nodes = Vec::from(together(|node| site.member(node, "node.cores=1")));
     let address = nodes[0].core;
     eventually("all nodes run", || {
@@ -270,7 +278,8 @@ fn a_plain_topic_without_a_leader_stops_no_cut() {
 
 #[test]
 fn a_backup_without_a_cut_is_written_and_marked_and_fails_unless_allowed() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     bank::open(&mut source.client());
     transfer(&source, 0..1);
     mirror.link("dr", &source, "");

@@ -5,7 +5,9 @@ use super::*;
 
 #[test]
 fn every_transaction_that_a_failover_aborts_is_listed_and_saved() {
-    let (old, new, topics) = (Side::new(), Side::new(), ["expired", "t"]);
+    let old = Side::new();
+    let new = Side::new();
+    let topics = ["expired", "t"];
     for topic in topics {
         old.good(&format!("topic create {topic} -p 1"));
     }
@@ -55,10 +57,8 @@ fn every_transaction_that_a_failover_aborts_is_listed_and_saved() {
 
 #[test]
 fn deleted_keys_stay_deleted_and_a_query_skips_nothing() {
-    let (old, new) = (
-        Side::new(),
-        Side::with("topics.retention_check_interval_ms=100"),
-    );
+    let old = Side::new();
+    let new = Side::with("topics.retention_check_interval_ms=100");
     old.good("topic create keys -p 1 -c cleanup.policy=compact -c delete.retention.ms=1 -c max.compaction.lag.ms=1 -c min.cleanable.dirty.ratio=0");
     old.write("keys -K:", "a:deleted b:kept");
     old.good("topic create input -p 1");
@@ -114,7 +114,8 @@ fn deleted_keys_stay_deleted_and_a_query_skips_nothing() {
 
 #[test]
 fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() {
-    let (old, new) = (Side::new(), Side::new());
+    let old = Side::new();
+    let new = Side::new();
     let register = |side: &Side, kind: &str| {
         let schema = json!({"schema": json!(kind).to_string()});
         exchange(
@@ -162,7 +163,8 @@ fn a_registry_serves_the_topics_that_stay_and_forgets_what_a_failback_removes() 
 
 #[test]
 fn a_topic_that_followed_by_its_name_returns_and_a_second_run_keeps_the_saved_tail() {
-    let (old, new) = (Side::new(), Side::new());
+    let old = Side::new();
+    let new = Side::new();
     for topic in ["__named", "t"] {
         old.good(&format!("topic create {topic} -p 1"));
     }

@@ -5,7 +5,9 @@ use super::*;
 
 #[test]
 fn a_first_copy_skips_what_has_expired_unless_tombstones_or_markers_may_be_lost() {
-    let (source, mut mirror, topics) = (Side::new(), Side::new(), ["plain", "keys", "open"]);
+    let source = Side::new();
+    let mut mirror = Side::new();
+    let topics = ["plain", "keys", "open"];
     for (topic, policy) in topics
         .into_iter()
         .zip(["delete", "compact,delete", "delete"])
@@ -56,7 +58,8 @@ fn a_first_copy_skips_what_has_expired_unless_tombstones_or_markers_may_be_lost(
 
 #[test]
 fn trimmed_records_of_a_compacted_topic_stay_deleted() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t -K:", "a:1 b:2 c:3");
     source.delete_before("t", 2);
@@ -80,7 +83,8 @@ fn trimmed_records_of_a_compacted_topic_stay_deleted() {
 
 #[test]
 fn a_promotion_counts_what_the_mirror_has_removed_and_names_who_has_not_read_it() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t", "a b c d");
     source.commit("slow", "t", 1);
@@ -106,7 +110,8 @@ fn a_promotion_counts_what_the_mirror_has_removed_and_names_who_has_not_read_it(
 
 #[test]
 fn a_log_start_without_an_expected_end_trims_nothing() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t", "a b c");
     mirror.link("dr", &source, "");

@@ -56,7 +56,8 @@ fn validation_inherited_settings_deletions_and_the_largest_records_follow() {
 
 #[test]
 fn acls_reach_what_the_link_covers_and_nothing_of_the_mirror_itself() {
-    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    let source = Side::with(WITH_ACLS);
+    let mirror = Side::with(WITH_ACLS);
     source.good("topic create orders -p 1");
     mirror.good("topic create own -p 1");
     source.commit("billing", "orders", 0);
@@ -99,7 +100,8 @@ fn acls_reach_what_the_link_covers_and_nothing_of_the_mirror_itself() {
 
 #[test]
 fn a_tenant_follows_with_its_users_and_never_joins_another_of_its_id() {
-    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    let source = Side::with(WITH_ACLS);
+    let mirror = Side::with(WITH_ACLS);
     let operator = |side: &Side| {
         side.client()
             .sibling(|config| config.client_id = "__all_tenants".to_owned())
@@ -146,7 +148,8 @@ fn a_tenant_follows_with_its_users_and_never_joins_another_of_its_id() {
 
 #[test]
 fn a_tenant_above_its_quotas_follows_whole_and_keeps_them() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     let named = |side: &Side, id: &str| {
         side.client()
             .sibling(|config| id.clone_into(&mut config.client_id))
@@ -190,7 +193,8 @@ fn a_tenant_above_its_quotas_follows_whole_and_keeps_them() {
 
 #[test]
 fn all_acls_follow_unchanged_and_can_be_narrowed_again() {
-    let (source, mirror) = (Side::with(WITH_ACLS), Side::with(WITH_ACLS));
+    let source = Side::with(WITH_ACLS);
+    let mirror = Side::with(WITH_ACLS);
     source.good("topic create app-input -p 1");
     mirror.good("topic create app-own -p 1");
     source.good("acl create --user=app --operation=all --topic=app- --prefix");
@@ -220,7 +224,8 @@ fn a_source_that_starts_empty_takes_no_acl_away() {
         (WITH_ACLS, "none", "another cluster answers"),
         (SAME_ID, "t", "may have started empty"),
     ] {
-        let (mut source, mirror) = (Side::with(settings), Side::with(WITH_ACLS));
+        let mut source = Side::with(settings);
+        let mirror = Side::with(WITH_ACLS);
         source.good("topic create t -p 1");
         source.good("acl create --user=reader --operation=read --group=*");
         mirror.link("dr", &source, &format!("--acls --topics {topics}"));

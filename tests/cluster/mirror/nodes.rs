@@ -6,7 +6,8 @@ use super::*;
 
 #[test]
 fn the_other_nodes_take_over_the_partitions_and_the_status_of_a_dead_one() {
-    let (source, site) = (Side::new(), Site::new(PROGRAM));
+    let source = Side::new();
+    let site = Site::new(PROGRAM);
     let mut nodes = together(|node| Some(site.member(node, "node.cores=1")));
     source.good("topic create t -p 6");
     let write = |word: &str| (0..6).for_each(|index| source.write(&format!("t -p {index}"), word));
@@ -45,10 +46,8 @@ fn the_other_nodes_take_over_the_partitions_and_the_status_of_a_dead_one() {
     let dead = usize::try_from(follower.unwrap().0 / 1_000).unwrap();
     nodes[dead].take().unwrap().kill();
     write("b");
-    let (other, wanted) = (
-        nodes[(dead + 1) % 3].as_ref().unwrap(),
-        records(source.broker(), "t"),
-    );
+    let other = nodes[(dead + 1) % 3].as_ref().unwrap();
+    let wanted = records(source.broker(), "t");
     eventually("the others go on", || records(other, "t") == wanted);
     eventually("the promotion succeeds", || {
         run(other.core, &["mirror", "promote", "dr"], b"").code == Some(0)

@@ -4,7 +4,8 @@ use super::*;
 
 #[test]
 fn verify_and_failover_name_all_that_is_missing() {
-    let (source, mut mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mut mirror = Side::new();
     for topic in ["input", "empty", "again", "__named", "__other"] {
         source.good(&format!("topic create {topic} -p 1"));
     }
@@ -71,7 +72,8 @@ fn verify_and_failover_name_all_that_is_missing() {
 
 #[test]
 fn verify_after_a_promotion_finds_what_a_slow_producer_left_at_the_source() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1 -c cleanup.policy=compact");
     source.write("t -K:", "a:1 b:1");
     mirror.link("dr", &source, "");
@@ -116,7 +118,8 @@ fn what_the_source_hides_from_a_link_is_named() {
 
 #[test]
 fn a_failover_that_keeps_all_records_names_the_transactions_that_it_tears() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     source.good("topic create positions -p 1 -c cleanup.policy=compact");
     source.good("topic create rows -p 1");
     let mut client = source.client();
@@ -175,7 +178,8 @@ fn a_failover_that_keeps_all_records_names_the_transactions_that_it_tears() {
 
 #[test]
 fn a_link_claims_no_more_than_it_knows() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     for side in [&source, &mirror] {
         side.good("topic create taken -p 1");
     }
@@ -204,7 +208,8 @@ fn a_link_claims_no_more_than_it_knows() {
 
 #[test]
 fn a_comparison_after_a_failover_has_its_result_and_its_time() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t", "a");
     mirror.link("dr", &source, "");

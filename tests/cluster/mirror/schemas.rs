@@ -18,10 +18,8 @@ impl Side {
     fn register(&self, subject: &str, field: &str) -> i64 {
         let fields = json!([{"name": field, "type": "int", "default": 0}]);
         let schema = json!({"type": "record", "name": "R", "fields": fields});
-        let (request, body) = (
-            format!("POST /registry/subjects/{subject}/versions"),
-            json!({"schema": schema.to_string()}),
-        );
+        let request = format!("POST /registry/subjects/{subject}/versions");
+        let body = json!({"schema": schema.to_string()});
         let (_, answer) = exchange(self.broker().admin, &request, "", &body).unwrap();
         answer["id"].as_i64().unwrap_or_else(|| panic!("{answer}"))
     }
@@ -59,7 +57,8 @@ fn typed_source(settings: &'static str) -> Side {
 
 /// The mirror has a record of schema 2, and may not copy that schema.
 fn with_schemas_behind() -> (Side, Side) {
-    let (mut source, mut mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    let mut source = typed_source(ABOVE_ACLS);
+    let mut mirror = Side::new();
     source.good("acl create --user=ANONYMOUS --operation=all --topic=* --group=* --cluster");
     // The command refuses a denial for a super user, which this one is until the restart.
     let denial = crate::security::acl("deny ANONYMOUS read topic _schemas");
@@ -163,7 +162,8 @@ fn a_failover_ends_the_wait_of_a_query() {
 
 #[test]
 fn a_new_query_names_its_topics_that_are_read_only() {
-    let (source, mirror) = (typed_source(""), Side::new());
+    let source = typed_source("");
+    let mirror = Side::new();
     let sql = "INSERT INTO out SELECT * FROM t";
     assert!(!source.create_query(sql).errors.contains("read-only"));
     mirror.link("dr", &source, "");
@@ -189,7 +189,8 @@ impl Side {
 
 #[test]
 fn a_link_is_refused_until_a_context_has_the_schemas_of_the_source() {
-    let (source, mirror) = (typed_source(""), Side::new());
+    let source = typed_source("");
+    let mirror = Side::new();
     mirror.register("own", "wrong");
     let create = format!("mirror create dr --source 127.0.0.1:{}", source.port);
     for flags in [" --dry-run", " --no-schemas", ""] {
@@ -212,7 +213,8 @@ fn a_link_is_refused_until_a_context_has_the_schemas_of_the_source() {
 
 #[test]
 fn a_mirror_stops_before_the_first_record_whose_id_means_something_else() {
-    let (source, mirror) = (typed_source(""), Side::new());
+    let source = typed_source("");
+    let mirror = Side::new();
     assert_eq!(mirror.register("same", "a"), 1);
     assert_eq!(mirror.register("own", "wrong"), 2);
     source.good("topic create plain -p 1");
@@ -235,7 +237,8 @@ fn a_mirror_stops_before_the_first_record_whose_id_means_something_else() {
 
 #[test]
 fn a_link_that_may_not_read_the_schemas_copies_no_id_that_this_cluster_has() {
-    let (mut source, mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    let mut source = typed_source(ABOVE_ACLS);
+    let mirror = Side::new();
     source.good("acl create --user=ANONYMOUS --operation=all --topic=t");
     source.restart(UNDER_ACLS);
     mirror.register("own", "wrong");
@@ -246,7 +249,9 @@ fn a_link_that_may_not_read_the_schemas_copies_no_id_that_this_cluster_has() {
 
 #[test]
 fn a_second_source_gets_no_id_that_the_first_may_still_give() {
-    let (first, second, mirror) = (typed_source(""), Side::new(), Side::new());
+    let first = typed_source("");
+    let second = Side::new();
+    let mirror = Side::new();
     mirror.link("first", &first, "");
     mirror.await_records("_schemas", &first);
     second.good("topic create u -p 1");
@@ -289,7 +294,8 @@ fn a_restored_topic_brings_its_schemas() {
 
 #[test]
 fn a_restore_is_refused_until_a_context_has_the_schemas_of_the_backup() {
-    let (old, new) = (typed_source(""), Side::new());
+    let old = typed_source("");
+    let new = Side::new();
     let [whole, part] = backups(&old);
     new.register("own", "wrong");
     for flags in [
@@ -316,7 +322,8 @@ fn a_restore_is_refused_until_a_context_has_the_schemas_of_the_backup() {
 
 #[test]
 fn a_backup_without_schemas_says_so_and_meets_no_other_registry() {
-    let (mut old, new) = (typed_source(ABOVE_ACLS), Side::new());
+    let mut old = typed_source(ABOVE_ACLS);
+    let new = Side::new();
     old.good("acl create --user=ANONYMOUS --operation=all --topic=t");
     old.good("acl create --user=ANONYMOUS --operation=describe --topic=_schemas");
     old.restart(UNDER_ACLS);
@@ -331,7 +338,8 @@ fn a_backup_without_schemas_says_so_and_meets_no_other_registry() {
 
 #[test]
 fn after_a_restore_no_id_that_is_newer_than_the_backup_is_given_again() {
-    let (old, new) = (typed_source(""), Side::new());
+    let old = typed_source("");
+    let new = Side::new();
     let place = old.path("backups").display().to_string();
     old.good(&format!("backup create --to {place}"));
     new.good(&format!("backup restore --from {place}"));
@@ -341,7 +349,8 @@ fn after_a_restore_no_id_that_is_newer_than_the_backup_is_given_again() {
 
 #[test]
 fn a_link_names_schemas_that_it_may_not_see_and_their_ids_stay_free() {
-    let (mut source, mirror) = (typed_source(ABOVE_ACLS), Side::new());
+    let mut source = typed_source(ABOVE_ACLS);
+    let mirror = Side::new();
     source.good("acl create --user=ANONYMOUS --operation=all --topic=t");
     source.restart(UNDER_ACLS);
     let plan = format!(
@@ -358,7 +367,8 @@ fn a_link_names_schemas_that_it_may_not_see_and_their_ids_stay_free() {
 
 #[test]
 fn a_failover_skips_ids_also_in_a_context_of_imported_schemas() {
-    let (source, mirror) = (typed_source(""), Side::new());
+    let source = typed_source("");
+    let mirror = Side::new();
     mirror.link("dr", &source, "--no-schemas");
     let line = json!({"subject": ":.east:s", "version": 1, "id": 5_000_000, "schema": "\"int\""});
     mirror.run(
@@ -371,7 +381,8 @@ fn a_failover_skips_ids_also_in_a_context_of_imported_schemas() {
 
 #[test]
 fn a_second_link_has_no_note_on_the_schemas_of_the_first() {
-    let (source, mirror) = (typed_source(""), Side::new());
+    let source = typed_source("");
+    let mirror = Side::new();
     source.good("topic create u -p 1");
     mirror.link("first", &source, "--topics t");
     mirror.link("dr", &source, "--topics u");
@@ -413,7 +424,8 @@ fn in_a_cluster_of_the_second_release_a_recovery_warns_and_writes_no_skip() {
     let Some(released) = std::env::var_os("STREAMBUS_SECOND_RELEASED_BINARY") else {
         return skip("STREAMBUS_SECOND_RELEASED_BINARY is not set");
     };
-    let (old, site) = (typed_source(""), Site::new(PROGRAM));
+    let old = typed_source("");
+    let site = Site::new(PROGRAM);
     // A node without seeds finalizes by itself.
     let peers = site.addresses(0).peers;
     let settings: &str = format!("cluster.address={peers} cluster.seeds={peers}").leak();

@@ -8,7 +8,9 @@ use super::*;
 /// Takes this many records of `t` as group `g`, releases `a`, and accepts the others. Returns each
 /// value with its delivery count.
 fn work(side: &Side, count: usize) -> String {
-    let (mut client, mut seen, mut held) = (side.client(), Vec::new(), None);
+    let mut client = side.client();
+    let mut seen = Vec::new();
+    let mut held = None;
     let config = ShareConfig {
         records_max: 1,
         is_strict: true,
@@ -89,7 +91,8 @@ fn a_restore_has_the_progress_and_the_settings_of_its_time() {
 
 #[test]
 fn a_failover_repeats_nothing_and_a_failback_skips_nothing() {
-    let (old, new) = (prepared(), Side::new());
+    let old = prepared();
+    let new = Side::new();
     new.good("topic create dlq.t -s errors.deadletterqueue.group.enable=true");
     new.link("dr", &old, "--topics t");
     await_lag(&new, 3);

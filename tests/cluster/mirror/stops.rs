@@ -6,7 +6,8 @@ use super::*;
 
 #[test]
 fn retention_that_overtakes_and_a_new_topic_of_the_same_name_stop_their_topics() {
-    let (source, mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mirror = Side::new();
     let topics = ["overtaken", "recreated", "sound"];
     for topic in topics {
         source.good(&format!("topic create {topic} -p 1"));
@@ -61,13 +62,15 @@ fn retention_that_overtakes_and_a_new_topic_of_the_same_name_stop_their_topics()
 
 #[test]
 fn a_source_that_goes_back_to_an_older_disk_stops_the_mirror() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     for topic in ["shorter", "longer"] {
         source.good(&format!("topic create {topic} -p 1"));
         source.write(topic, "a b");
     }
     source.node.take().unwrap().stop();
-    let (data, older) = (source.site.data(0), source.path("older"));
+    let data = source.site.data(0);
+    let older = source.path("older");
     assert!(
         Command::new("cp")
             .arg("-a")
@@ -107,7 +110,8 @@ fn a_source_that_goes_back_to_an_older_disk_stops_the_mirror() {
 
 #[test]
 fn a_link_that_fails_before_it_has_a_topic_reports_no_lag() {
-    let (mut source, mirror) = (Side::new(), Side::new());
+    let mut source = Side::new();
+    let mirror = Side::new();
     mirror.link("dr", &source, "--topics none-yet");
     source.kill();
     let mut link = Value::Null;

@@ -7,7 +7,8 @@ use crate::cli::command;
 
 /// The values that a reader of committed records gets.
 pub(super) fn committed(side: &Side, topic: &str) -> String {
-    let (mut client, mut values) = (side.client(), Vec::new());
+    let mut client = side.client();
+    let mut values = Vec::new();
     let mut consumer = client.consumer(ConsumerConfig {
         isolation: Isolation::ReadCommitted,
         ..ConsumerConfig::default()
@@ -25,11 +26,13 @@ pub(super) fn committed(side: &Side, topic: &str) -> String {
 
 #[test]
 fn a_promotion_waits_for_a_transaction_and_outlasts_its_command_and_its_node() {
-    let (source, mut mirror) = (Side::new(), Side::new());
+    let source = Side::new();
+    let mut mirror = Side::new();
     source.good("topic create t -p 1");
     source.write("t", "a b");
     mirror.link("dr", &source, "");
-    let (mut client, config) = (source.client(), ProducerConfig::default());
+    let mut client = source.client();
+    let config = ProducerConfig::default();
     let mut producer = client
         .transactional_producer("x", Duration::from_mins(10), config)
         .unwrap();
@@ -85,11 +88,13 @@ fn a_promotion_waits_for_a_transaction_and_outlasts_its_command_and_its_node() {
 
 #[test]
 fn a_failover_aborts_open_transactions_and_a_failback_saves_the_tail() {
-    let (mut old, new) = (Side::new(), Side::new());
+    let mut old = Side::new();
+    let new = Side::new();
     old.good("topic create t -p 1");
     old.write("t", "a b");
     new.link("dr", &old, "");
-    let (mut client, config) = (old.client(), ProducerConfig::default());
+    let mut client = old.client();
+    let config = ProducerConfig::default();
     let mut producer = client
         .transactional_producer("x", Duration::from_mins(10), config)
         .unwrap();

@@ -88,7 +88,8 @@ fn a_restart_must_leave_the_majority_of_an_internal_topic() {
     faces.good("topic alter __consumer_offsets --set min.insync.replicas=1");
     faces.good("cluster health --watch --exit-when-healthy");
     faces.nodes.remove(2).stop();
-    let (route, short) = ("/nodes/1/restart-safety", "/partitions/under_min_isr");
+    let route = "/nodes/1/restart-safety";
+    let short = "/partitions/under_min_isr";
     faces.http.until(route, "/reasons/0/code", &json!("quorum"));
     faces.http.until(route, short, &json!({}));
     faces.good("cluster config set internal.topics.commit.quorum=majority");
@@ -122,7 +123,8 @@ fn hold_and_pack(settings: &str, login: &str) {
         nodes[0].admin
     );
     nodes.remove(0).stop();
-    let (mut command, probes) = (site.node_command(None, 0, settings), http.outside_the_api());
+    let mut command = site.node_command(None, 0, settings);
+    let probes = http.outside_the_api();
     command.env("POD_HOLD_FILE", site.path("hold"));
     let profile = "user = 'admin'\npassword_file = 'password'";
     for (name, text) in [("hold", ""), ("password", "hush-hush"), ("admin", profile)] {

@@ -41,14 +41,13 @@ fn a_node_joins_once_the_others_know_its_new_address() {
     }
     let address = |node| format!("bus-{node}:{}", site.addresses(node).peers.port());
     let start = |node| {
-        let (own, seeds) = (address(node), [0, 1, 2].map(address).join(","));
+        let own = address(node);
+        let seeds = [0, 1, 2].map(address).join(",");
         let settings = format!(
             "node.cores=1 node.io=epoll node.id={node} cluster.address={own} cluster.seeds={seeds}"
         );
-        let (plain, mut command) = (
-            site.node_command(None, node, &settings),
-            with_hosts(&site, node),
-        );
+        let plain = site.node_command(None, node, &settings);
+        let mut command = with_hosts(&site, node);
         command.arg(plain.get_program()).args(plain.get_args());
         command.envs(
             plain

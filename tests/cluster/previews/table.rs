@@ -39,7 +39,8 @@ fn each_command_that_destroys_has_a_preview() {
     listed.retain(|name, _| !is_route(name));
     let mut lacking = Vec::new();
     for leaf in leaves() {
-        let (name, verb) = (leaf.name, leaf.name.rsplit(' ').next().unwrap());
+        let name = leaf.name;
+        let verb = leaf.name.rsplit(' ').next().unwrap();
         match listed.remove(name) {
             Some(true) => {
                 // Without --yes, each run of these is a dry run.

@@ -45,7 +45,8 @@ impl Workload {
     fn write(&self, writer: usize) {
         let _ending = Ending(self);
         for round in (0..).take_while(|_| !self.is_over.load(Ordering::Relaxed)) {
-            let (name, subject) = (format!("w{writer}r{round}"), format!("s{}", round / 4));
+            let name = format!("w{writer}r{round}");
+            let subject = format!("s{}", round / 4);
             let line = format!("POST /subjects/{subject}/versions");
             let Some((status, answer)) = self.attempt(writer, &line, &schema(&name)) else {
                 continue;

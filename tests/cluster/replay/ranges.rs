@@ -58,7 +58,8 @@ fn stray_timestamps_neither_end_a_range_nor_enter_it() {
     assert_eq!(read("t -g g"), "f");
 
     // The cursor alone remembers the time.
-    let (http, until_ms) = (market.http(), market.open_ms + 5 * MINUTE_MS);
+    let http = market.http();
+    let until_ms = market.open_ms + 5 * MINUTE_MS;
     let path = format!("/topics/t/records?before_ms={until_ms}");
     let first = http.get(&format!("{path}&from={open}&limit=1"));
     let cursor = first["cursor"].as_str().unwrap();
@@ -84,7 +85,8 @@ fn reading_stops_a_margin_after_the_range() {
 
 #[test]
 fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
-    let (market, words) = (Market::with_services(), "its deleted offsets up to 1 may");
+    let market = Market::with_services();
+    let words = "its deleted offsets up to 1 may";
     let http = market.http();
     market.good("topic create t -p 1");
     let ticks = [(0, "a"), (1, "b"), (2, "c"), (3, "d")];
@@ -92,7 +94,8 @@ fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
     market.good("topic consume t -g old -n 3");
     let page = http.get("/topics/t/records?limit=1");
     market.good("topic trim t --before 2 --yes");
-    let (range, open) = (market.minutes(0, 5), market.open_ms);
+    let range = market.minutes(0, 5);
+    let open = market.open_ms;
     for line in [
         format!("topic consume t {range}"),
         format!("topic consume t {range} -g new"),
@@ -129,7 +132,8 @@ fn a_range_whose_start_is_deleted_fails_unless_that_is_allowed() {
 
 #[test]
 fn a_stray_timestamp_hides_no_deletion() {
-    let (market, words) = (Market::with_services(), "its deleted offsets up to 9 may");
+    let market = Market::with_services();
+    let words = "its deleted offsets up to 9 may";
     market.good("topic create t -p 1");
     let mut ticks: Vec<_> = (0..20).map(|at| (0, at * MINUTE_MS, "x")).collect();
     ticks[10].1 = 0;
@@ -213,7 +217,8 @@ fn consume_prints_committed_records_and_names_an_open_transaction() {
     let market = Market::new();
     market.good("topic create t -p 1");
     let mut client = client(market.address());
-    let (partition, timeout) = (TopicPartition::new("t", 0), Duration::from_mins(5));
+    let partition = TopicPartition::new("t", 0);
+    let timeout = Duration::from_mins(5);
     let mut writer = client
         .transactional_producer("x", timeout, ProducerConfig::default())
         .unwrap();

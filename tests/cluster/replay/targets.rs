@@ -14,7 +14,8 @@ impl Market {
     fn register(&self, subject: &str, fields: [&str; 2]) {
         let fields = fields.map(|name| json!({"name": name, "type": "long"}));
         let schema = json!({"type": "record", "name": "Trade", "fields": fields});
-        let (http, body) = (self.http(), json!({"schema": schema.to_string()}));
+        let http = self.http();
+        let body = json!({"schema": schema.to_string()});
         let line = format!("POST /registry/subjects/{subject}/versions");
         eventually("the registry serves", || {
             http.outside_the_api().call(&line, &body).1["id"] == 1
@@ -58,7 +59,8 @@ fn schema_ids_keep_their_meaning_in_one_cluster() {
 
 #[test]
 fn schema_ids_keep_their_meaning_in_another_cluster() {
-    let (source, target) = (Market::with_a_trade_in_a_context(), Market::with_services());
+    let source = Market::with_a_trade_in_a_context();
+    let target = Market::with_services();
     target.register("other", ["size", "price"]);
     let line = format!(
         "topic replay t --target {} --registry {} --target-registry {}",

@@ -432,7 +432,8 @@ fn a_commit_names_the_right_that_its_member_has_lost() {
         .enable_all()
         .build();
     runtime.unwrap().block_on(async {
-        let (address, security) = (broker.core.to_string(), site.tls().with_login(scram("bob")));
+        let address = broker.core.to_string();
+        let security = site.tls().with_login(scram("bob"));
         let cluster = Cluster::connect_with(&address, ClientConfig::default(), security).await;
         let mut consumer = cluster
             .unwrap()

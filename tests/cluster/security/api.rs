@@ -18,7 +18,8 @@ fn allow(operation: &str, topic: &str) -> Value {
 
 /// Each route of the document, with names that exist and the parameters that it requires.
 pub(super) fn routes(http: &Http) -> Vec<String> {
-    let (document, mut all) = (http.get("/openapi.json"), Vec::new());
+    let document = http.get("/openapi.json");
+    let mut all = Vec::new();
     for (path, methods) in document["paths"].as_object().unwrap() {
         let parts = path
             .strip_prefix("/api/v1")
@@ -78,7 +79,8 @@ fn no_route_serves_a_stranger_or_a_user_without_rights() {
     let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let stranger = Http::to("http", &broker);
-    let (admin, alice) = (login(&stranger, "admin"), login(&stranger, "alice"));
+    let admin = login(&stranger, "admin");
+    let alice = login(&stranger, "alice");
     admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
     admin.expect(
         201,
@@ -123,7 +125,8 @@ fn acls_and_the_audit_log_apply_to_calls_on_every_node() {
     );
     let nodes = site.cluster(&settings);
     let http = Http::to("http", &nodes[0]);
-    let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
+    let admin = login(&http, "admin");
+    let alice = login(&http, "alice");
     eventually("all nodes run", || {
         admin.call("GET /cluster/health", &Value::Null).1["healthy"] == true
     });
@@ -224,7 +227,8 @@ fn a_reader_changes_nothing_and_loses_the_tail_with_the_login() {
     let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);
     let http = Http::to("http", &broker);
-    let (admin, alice) = (login(&http, "admin"), login(&http, "alice"));
+    let admin = login(&http, "admin");
+    let alice = login(&http, "alice");
     admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
     for name in ["t", "seen"] {
         admin.expect(201, "POST /topics", &json!({ "name": name }));
@@ -269,7 +273,8 @@ fn a_session_acts_as_its_user_until_a_logout_or_a_new_password() {
         );
         stranger.header(&format!("Cookie: {cookie}"))
     };
-    let (first, second) = (log_in(), log_in());
+    let first = log_in();
+    let second = log_in();
     assert_eq!(first.get("/session")["needs_login"], false);
     assert_eq!(first.get("/whoami")["user"], "alice");
     first.expect(403, "POST /topics", &json!({"name": "t"}));
@@ -294,7 +299,8 @@ fn decoding_needs_a_right_on_the_subject_and_admins_see_what_has_happened() {
     let settings = format!("audit.output=topic tracing.slow_request_ms=1 {SECURED}");
     let broker = site.start(0, &settings);
     let stranger = Http::to("http", &broker);
-    let (admin, alice) = (login(&stranger, "admin"), login(&stranger, "alice"));
+    let admin = login(&stranger, "admin");
+    let alice = login(&stranger, "alice");
     admin.expect(200, "PUT /users/alice", &json!({ "password": PASSWORD }));
     admin.expect(201, "POST /topics", &json!({"name": "t"}));
     admin.expect(200, "POST /acls", &json!({"acls": [allow("read", "t")]}));

@@ -123,7 +123,8 @@ fn a_log_that_cannot_be_written_drops_events_or_stops_changes() {
                 .set_password(&format!("u{one}"), "p", &[Hash::Sha256], 4_096)
                 .is_ok()
         });
-        let (made, refuses) = (made.count(), when_full == "refuse");
+        let made = made.count();
+        let refuses = when_full == "refuse";
         assert_eq!(made < 40, refuses, "{made}");
         assert_eq!(
             connect(broker.core, site.tls().with_login(scram("root"))).is_err(),

@@ -182,7 +182,8 @@ fn a_restore_continues_without_flags_and_brings_no_user_back_later() {
     let sound = fs::read(&chunk).unwrap();
     fs::write(&chunk, vec![0; sound.len()]).unwrap();
 
-    let (new, restore) = (site.start(1, SECURED), "backup restore --from b");
+    let new = site.start(1, SECURED);
+    let restore = "backup restore --from b";
     assert!(ends_with(1, &site, &new, restore).contains("topic t is incomplete"));
     // As if the first run had ended before this user.
     ends_with(0, &site, &new, "user delete leaver --yes");
@@ -305,7 +306,8 @@ fn only_a_super_user_copies_credentials_and_the_audit_log_says_so() {
     let reply = alice
         .call(None, &ExportCredentialsRequest::default())
         .unwrap();
-    let (answer, denied) = (reply.read().unwrap(), ErrorCode::ClusterAuthorizationFailed);
+    let answer = reply.read().unwrap();
+    let denied = ErrorCode::ClusterAuthorizationFailed;
     assert_eq!((answer.error_code, answer.users.len()), (denied.code(), 0));
     assert_eq!(import(&mut alice, "carol", 32), denied);
     let refused = run_as(&site, &broker, "alice", "backup create --to b");

@@ -79,10 +79,8 @@ fn lag_counts_only_what_the_caller_may_describe() {
     alice.until("/groups/own/lag-history", "/points/0/lag", &json!(2.0));
     admin.until("/groups/own-both/lag-history", "/points/0/lag", &json!(2.0));
     admin.until("/topics/open?load=true", "/lag", &json!(3.0));
-    let (topics, history) = (
-        alice.get("/topics?load=true"),
-        alice.get("/groups/own-both/lag-history"),
-    );
+    let topics = alice.get("/topics?load=true");
+    let history = alice.get("/groups/own-both/lag-history");
     assert_eq!(
         json!([topics["items"][0]["lag"], history["points"]]),
         json!([2.0, []])

@@ -61,7 +61,8 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
     let mut admin = site.admin(&broker, &["a=,ü"]);
     admin.create_topic("t", 1, 1).unwrap();
     admin.create_acls(&[acl("allow a=,ü all topic t")]).unwrap();
-    let (good, mut written) = (token.clone(), Vec::new());
+    let good = token.clone();
+    let mut written = Vec::new();
     let extended = BearerToken::new(token(600)).with_extension("pool", "a");
     for (login, bytes) in [
         (Login::plain("a=,ü", PASSWORD), 1),
@@ -111,10 +112,8 @@ fn a_client_logs_in_over_tls_with_each_mechanism() {
 
 #[test]
 fn a_certificate_names_its_user() {
-    let (site, other) = (
-        Site::with_certificates(PROGRAM),
-        Site::with_certificates(PROGRAM),
-    );
+    let site = Site::with_certificates(PROGRAM);
+    let other = Site::with_certificates(PROGRAM);
     let of = |issuer: &Site, name: &str| {
         issuer.good(&format!("security certificate {name} --dir ."));
         let [certificate, key] =

@@ -10,8 +10,10 @@ const SECRET: &str = "only-for-the-link";
 #[test]
 fn a_link_logs_in_over_tls_copies_acls_and_never_shows_its_secret() {
     let site = Site::with_certificates(PROGRAM);
-    let (source, mirror) = (site.start(0, SECURED), site.start(1, SECURED));
-    let (mut there, mut here) = (site.admin(&source, &[]), site.admin(&mirror, &[]));
+    let source = site.start(0, SECURED);
+    let mirror = site.start(1, SECURED);
+    let mut there = site.admin(&source, &[]);
+    let mut here = site.admin(&mirror, &[]);
     there
         .set_password("link", SECRET, &Hash::ALL, 4_096)
         .unwrap();

@@ -52,7 +52,8 @@ fn a_running_cluster_is_secured_node_by_node() {
 
 #[test]
 fn only_a_node_reaches_the_port_of_nodes() {
-    let (site, [port, ..]) = (Site::with_certificates(PROGRAM), free_ports());
+    let site = Site::with_certificates(PROGRAM);
+    let [port, ..] = free_ports();
     let _node = site.start(0, &format!("{NODE_TLS} cluster.address=localhost:{port}"));
     site.good("security certificate localhost --dir .");
     // The greeting of a node that knows the versions 1 and 2.

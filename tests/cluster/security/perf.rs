@@ -12,7 +12,8 @@ fn each_side_of_a_comparison_connects_with_its_own_profile() {
     let login = "user = 'admin'\npassword_file = 'admin.password'\n";
     fs::write(site.path("sasl.toml"), login).unwrap();
     fs::write(site.path("tls.toml"), format!("{login}ca_file = 'ca.pem'")).unwrap();
-    let (tls, sasl) = (broker.core, broker.node);
+    let tls = broker.core;
+    let sasl = broker.node;
     let load = "end-to-end --rate 100 --duration 300ms --no-probe --format json";
     let profiles = "--first-profile tls.toml --second-profile sasl.toml";
     let line = format!("perf compare {tls} {sasl} {profiles} --pairs 1 --scenario {load}");

@@ -29,7 +29,8 @@ fn reads(http: &Http, topic: &str) -> bool {
 #[test]
 fn a_tenants_user_stays_in_its_tenant_from_the_denial_to_the_acl() {
     let bed = Bed::start(PROGRAM, "");
-    let (admin, boss) = (bed.admin(), bed.tenant());
+    let admin = bed.admin();
+    let boss = bed.tenant();
     admin.good("topic create orders");
     boss.good("topic create orders");
     let of_shop = bed.add_user("shop/till").http();
@@ -210,7 +211,8 @@ fn lists_mark_only_the_rules_that_never_match() {
 #[test]
 fn an_operator_lists_and_deletes_within_one_tenant() {
     let bed = Bed::start(PROGRAM, "");
-    let (admin, boss) = (bed.admin(), bed.tenant());
+    let admin = bed.admin();
+    let boss = bed.tenant();
     boss.good("acl create --user till --user * --operation read --topic orders");
     admin.good("acl create --user till --operation read --topic orders");
     let http = admin.http();

@@ -142,10 +142,8 @@ fn no_acl_reaches_the_catalogue_and_a_worker_gets_only_its_own_queries() {
         bob.expect(403, "POST /queries", &json!({"name": "x", "sql": sql}));
     }
     // A topic's id is no secret.
-    let (mut batch, catalogue) = (
-        BatchBuilder::new(Codec::None),
-        admin.wait_for_topic(CATALOGUE_TOPIC),
-    );
+    let mut batch = BatchBuilder::new(Codec::None);
+    let catalogue = admin.wait_for_topic(CATALOGUE_TOPIC);
     batch.push(&NewRecord::default());
     let request = streambus_proto::messages::AppendAtRequest {
         topic_id: catalogue.unwrap().id,
@@ -189,7 +187,8 @@ fn a_tenants_query_sees_only_the_tenant_and_ends_with_it() {
     };
     let new_tenant = |id: &str| {
         root.expect(201, "POST /tenants", &json!({"id": id, "admins": ["boss"]}));
-        let (line, user) = (format!("PUT /users/{id}%2Fboss"), format!("{id}/boss"));
+        let line = format!("PUT /users/{id}%2Fboss");
+        let user = format!("{id}/boss");
         root.expect(200, &line, &json!({ "password": PASSWORD }));
         let http = Http::to("http", &broker).login(&user, PASSWORD);
         (site.client(&broker, &user), http)
@@ -197,7 +196,8 @@ fn a_tenants_query_sees_only_the_tenant_and_ends_with_it() {
     // The same names, and the same id of a schema, mean something else for each.
     register(&root, "other");
     root.expect(201, "POST /queries", &copy("q", "t", false));
-    let ((mut a, of_a), (_, of_b)) = (new_tenant("a"), new_tenant("b"));
+    let (mut a, of_a) = new_tenant("a");
+    let (_, of_b) = new_tenant("b");
     register(&of_a, "v");
     a.create_topic("t", 1, 1).unwrap();
     produce(&mut a, "t", &[0, 0, 0, 0, 1, 14]).unwrap();

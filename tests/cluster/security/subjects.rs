@@ -38,7 +38,8 @@ fn subjects_have_acls_and_audit_events() {
     let broker = site.start(0, &format!("{SECURED} audit.output=file"));
     let mut admin = site.admin(&broker, &["alice"]);
     let profile = |user: &str| {
-        let (bootstrap, admin) = (broker.node, broker.admin);
+        let bootstrap = broker.node;
+        let admin = broker.admin;
         let text = format!(
             "bootstrap='{bootstrap}'\nregistry='{admin}/registry'\nuser='{user}'\npassword='{PASSWORD}'"
         );

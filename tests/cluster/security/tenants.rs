@@ -66,7 +66,8 @@ fn two_tenants_both_have_orders() {
         json!({"id": "a", "name": "A", "quotas": {"bytes_per_second": 1_000_000, "topics": 2}});
     let created = http.expect(201, "POST /tenants", &new);
     assert_eq!(created["quotas"]["groups"], -1);
-    let (mut a, mut default) = (client(broker.core), client(broker.node));
+    let mut a = client(broker.core);
+    let mut default = client(broker.node);
     for (client, value, offset) in [(&mut a, b"a", 1), (&mut default, b"d", 0)] {
         client.create_topic("orders", 1, 1).unwrap();
         produce(client, "orders", value).unwrap();
@@ -76,7 +77,8 @@ fn two_tenants_both_have_orders() {
     broker.stop();
 
     let broker = site.start(0, BOUND);
-    let (mut a, mut default) = (client(broker.core), client(broker.node));
+    let mut a = client(broker.core);
+    let mut default = client(broker.node);
     assert_eq!(topics(&mut a), ["orders"]);
     assert_eq!(topics(&mut default), ["__consumer_offsets", "orders"]);
     for (client, value, offset) in [(&mut a, b"a", 1), (&mut default, b"d", 0)] {

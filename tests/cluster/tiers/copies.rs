@@ -77,10 +77,8 @@ fn a_recovery_and_a_restore_may_be_larger_than_the_disk() {
 #[test]
 fn a_link_copies_both_tiers_and_leaves_the_tiering_of_its_mirror_alone() {
     let site = Site::new(PROGRAM);
-    let (source, mirror) = (
-        TierNode::filled(&site, ""),
-        TierNode::start(&site, 1, &store("new")),
-    );
+    let source = TierNode::filled(&site, "");
+    let mirror = TierNode::start(&site, 1, &store("new"));
     mirror.good(&format!("mirror create dr --source {}", source.broker.node));
     let copied = await_status(&mut mirror.client(), "t", |it| it.high_watermark.0 == 100);
     assert_eq!(copied.state, TierState::Off);

@@ -69,10 +69,8 @@ fn a_page_names_all_partitions_that_their_store_holds_up() {
     let site = Site::new(PROGRAM);
     let node = TierNode::start(&site, 0, &store("old"));
     node.good("topic create t -p 12 -c remote.storage.enable=true -c local.retention.bytes=0");
-    let (mut own, all) = (
-        node.client(),
-        (0..12).map(|it| TopicPartition::new("t", it)),
-    );
+    let mut own = node.client();
+    let all = (0..12).map(|it| TopicPartition::new("t", it));
     let all: Vec<_> = all.collect();
     own.wait_for_topic("t").unwrap();
     for partition in &all {

@@ -90,7 +90,8 @@ fn a_topic_keeps_its_denies_under_another_name() {
 
 /// Registers the first schema of a cluster, which gets the id 1.
 fn register(node: &TierNode<'_>, schema: &str) {
-    let (http, body) = (Http::to("http", &node.broker), json!({ "schema": schema }));
+    let http = Http::to("http", &node.broker);
+    let body = json!({ "schema": schema });
     eventually("the registry serves", || {
         let line = "POST /registry/subjects/s/versions";
         http.outside_the_api().call(line, &body).1["id"] == 1
@@ -142,14 +143,16 @@ fn a_bad_file_is_named_and_the_same_command_continues() {
     let records = old.read("t --format=json");
     old.broker.kill();
 
-    let (new, data) = (TierNode::start(&site, 1, ""), stored(&site, "data"));
+    let new = TierNode::start(&site, 1, "");
+    let data = stored(&site, "data");
     let page = data
         .iter()
         .find(|(_, bytes)| bytes.starts_with(b"SBP1"))
         .unwrap();
     let manifest = &stored(&site, "manifests").pop().unwrap();
     for (path, bytes) in [manifest, page, data.last().unwrap()] {
-        let (name, mut flipped) = (path.file_name().unwrap().to_str().unwrap(), bytes.clone());
+        let name = path.file_name().unwrap().to_str().unwrap();
+        let mut flipped = bytes.clone();
         // In an object, this is the leader epoch, which the batch's own checksum omits.
         flipped[15] ^= 1;
         for damaged in [&flipped, &bytes[..bytes.len() / 2]] {
@@ -172,7 +175,8 @@ fn a_bad_file_is_named_and_the_same_command_continues() {
 #[test]
 fn a_recovery_follows_a_source_that_has_moved_on() {
     let site = Site::new(PROGRAM);
-    let (old, new) = (TierNode::filled(&site, ""), TierNode::start(&site, 1, ""));
+    let old = TierNode::filled(&site, "");
+    let new = TierNode::start(&site, 1, "");
     fs::remove_file(stored(&site, "data").pop().unwrap().0).unwrap();
     new.refuses(RECOVER, "not tiered here");
     trim(&old, 100);

@@ -20,7 +20,8 @@ fn a_later_setting_costs_a_cluster_of_the_third_release_no_restored_or_mirrored_
     let founder = site.node_command(Some(&released), 0, &member);
     site.launch(0, founder).stop();
     let nodes = [site.start(0, &member), site.start(1, "")];
-    let (target, source) = (nodes[0].core, nodes[1].core);
+    let target = nodes[0].core;
+    let source = nodes[1].core;
     let backups = site.path("backups").display().to_string();
 
     let create = "topic create t --set max.decompressed.message.bytes=5000000";
@@ -53,7 +54,8 @@ fn values_that_the_fourth_release_has_stored_are_named_and_count_after_finalize(
     let member =
         format!("cluster.address={address} cluster.seeds={address} listeners.node.tenant=a");
     let old = site.launch(0, site.node_command(Some(&released), 0, &member));
-    let (operator, tenant) = (old.core, old.node);
+    let operator = old.core;
+    let tenant = old.node;
     let command = |line: &str| site.run(&format!("{line} -b {operator}"));
     for line in [
         "topic create t -p 1 --set max.decompressed.message.bytes=100 --set segment.ms=5",

@@ -22,9 +22,11 @@ pub(super) struct BedWithServices {
 
 impl BedWithServices {
     pub(super) fn found(released: &Path) -> BedWithServices {
-        let (bed, far) = (Bed::start(released, ""), Site::new(released));
+        let bed = Bed::start(released, "");
+        let far = Site::new(released);
         let source = far.start(0, "node.cores=1");
-        let (admin, tenant) = (bed.admin(), bed.tenant());
+        let admin = bed.admin();
+        let tenant = bed.tenant();
         // Release 0.2.0 stores no GROUP BY for a tenant whose retention is limited.
         admin.good(&format!("tenant update {TENANT} --retention-ms=-1"));
         tenant.good("topic create steps");
@@ -70,7 +72,8 @@ impl BedWithServices {
                 if registered["id"] == self.steps && found.last() == Some(&sum) {
                     return Ok(());
                 }
-                let (query, link) = (user.run("query describe sum"), user.run("mirror list"));
+                let query = user.run("query describe sum");
+                let link = user.run("mirror list");
                 Err(format!(
                     "step {}: {registered} {found:?} {query:?} {link:?}",
                     self.steps

@@ -32,7 +32,8 @@ impl CompactedLog {
         known: BTreeMap<Offset, Value>,
         found: &BTreeSet<Offset>,
     ) -> CompactedLog {
-        let (mut newest_found, mut deleted) = (BTreeMap::new(), BTreeMap::new());
+        let mut newest_found = BTreeMap::new();
+        let mut deleted = BTreeMap::new();
         for (offset, value) in &known {
             if found.contains(offset) {
                 newest_found.insert(key_of(*value), *offset);

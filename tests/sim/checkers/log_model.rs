@@ -65,7 +65,8 @@ impl<'h> Model<'h> {
     fn place_reads(&mut self, history: &History) {
         let passes: BTreeSet<u32> = history.passes.iter().map(|pass| pass.reader).collect();
         for read in &history.reads {
-            let (log, offset) = (read.log, read.offset);
+            let log = read.log;
+            let offset = read.offset;
             if passes.contains(&read.reader) {
                 let found = self.passed.entry((read.reader, log)).or_default();
                 found.insert(offset);

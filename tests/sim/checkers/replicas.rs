@@ -56,7 +56,8 @@ pub fn check_keys(log: Log, replicas: &[Replica]) -> Option<Breach> {
         let mut values = one.keys.iter().filter(|(_, at)| is_kept(at));
         values.find_map(|(key, at)| {
             let other = replicas.iter().find(|it| it.keys.get(key) != Some(at))?;
-            let (one, other) = (one.broker, other.broker);
+            let one = one.broker;
+            let other = other.broker;
             let what = format!("broker {one} has {key:?} at {at:?} of {log}, and {other} has not");
             Some(Breach::new(Rule::Resurrected, what))
         })
@@ -87,7 +88,8 @@ pub fn check(log: Log, replicas: &[Replica], is_compacted: bool) -> Option<Breac
     };
     let (first, others) = replicas.split_first()?;
     others.iter().find_map(|other| {
-        let (one, two) = (compared(first, other), compared(other, first));
+        let one = compared(first, other);
+        let two = compared(other, first);
         let same = one.iter().zip(&two).take_while(|(a, b)| a == b).count();
         let ends = |replica: &Replica| (replica.last_stable_offset, replica.offsets.end);
         (one != two || ends(first) != ends(other)).then(|| {
@@ -97,7 +99,8 @@ pub fn check(log: Log, replicas: &[Replica], is_compacted: bool) -> Option<Breac
                     replica.broker, replica.offsets, replica.last_stable_offset
                 )
             };
-            let (one, two) = (show(first, one.get(same)), show(other, two.get(same)));
+            let one = show(first, one.get(same));
+            let two = show(other, two.get(same));
             Breach::new(Rule::Copies, format!("of {log}, {one}, and {two}"))
         })
     })

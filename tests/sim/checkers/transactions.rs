@@ -84,7 +84,8 @@ fn early_or_foreign(history: &History, read: &Read) -> Option<Breach> {
 fn marker_twice(history: &History) -> Option<Breach> {
     let mut known = BTreeMap::new();
     history.markers.iter().find_map(|marker| {
-        let (log, offset) = (marker.log, marker.offset);
+        let log = marker.log;
+        let offset = marker.offset;
         let decision = (marker.producer_id, marker.decision?);
         let other = *known.entry((log, decision)).or_insert(offset);
         let what = || format!("{decision:?} has markers at {other} and {offset} of {log}");
@@ -163,7 +164,8 @@ fn outcome(
         producer: number,
         sequence,
     };
-    let (first, next) = (transaction.first, transaction.next());
+    let first = transaction.first;
+    let next = transaction.next();
     let mut present = 0;
     for (value, places) in copies.range(value(first)..value(next)) {
         if places.len() > 1 {

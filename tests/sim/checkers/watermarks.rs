@@ -171,7 +171,8 @@ fn batches_by_epoch(history: &History) -> Vec<Breach> {
     for (log, mut epochs) in by_log {
         epochs.sort_unstable();
         if let Some(pair) = epochs.windows(2).find(|pair| pair[0].1 > pair[1].1) {
-            let ((a, older), (b, newer)) = (pair[0], pair[1]);
+            let (a, older) = pair[0];
+            let (b, newer) = pair[1];
             let what = format!("{log} has epoch {older} at {a} and {newer} at {b}");
             breaches.push(Breach::new(Rule::LeaderEpoch, what));
         }

@@ -293,7 +293,8 @@ impl Client {
     /// # Errors
     /// [`CallError`]: the request may have had its effect or not.
     pub async fn set_vote(&self, broker: BrokerId, votes: bool) -> Result<(), CallError> {
-        let (cluster_id, voter_id) = (None, broker.0);
+        let cluster_id = None;
+        let voter_id = broker.0;
         CallError::check(if votes {
             let request = AddRaftVoterRequest {
                 cluster_id,

@@ -91,7 +91,8 @@ impl ChainWriter {
 
     /// Sends all records. Returns the end of each.
     pub async fn flush(&mut self) -> Vec<(String, Result<Option<Offset>, DeliveryError>)> {
-        let (client, mut ended) = (&self.client, Vec::new());
+        let client = &self.client;
+        let mut ended = Vec::new();
         while !self.core.is_idle() {
             if self.core.needs_identity()
                 && let Ok((id, epoch)) = client.init_producer_id().await

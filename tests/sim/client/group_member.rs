@@ -211,7 +211,8 @@ impl GroupMember {
             member: self.number,
             generation: self.core.metadata().generation,
         };
-        let (asked, from) = (self.asked, self.answered);
+        let asked = self.asked;
+        let from = self.answered;
         for partition in self.core.partitions() {
             let Some(log) = self.client.log_of(partition) else {
                 continue;

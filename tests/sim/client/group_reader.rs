@@ -87,7 +87,8 @@ impl GroupReader {
         if new.is_empty() {
             return;
         }
-        let (client, recorder) = (self.member.client(), self.member.recorder());
+        let client = self.member.client();
+        let recorder = self.member.recorder();
         let committed = client.committed(self.member.group(), &new, true, recorder);
         // The next poll repeats it if it fails.
         let Ok(committed) = committed.await else {
@@ -123,8 +124,10 @@ impl GroupReader {
         &self,
         after: Option<Duration>,
     ) -> impl Future<Output = Result<(), CallError>> + use<> {
-        let (positions, metadata) = (self.positions(), self.member.metadata());
-        let (group, number) = (self.member.group(), self.member.number());
+        let positions = self.positions();
+        let metadata = self.member.metadata();
+        let group = self.member.group();
+        let number = self.member.number();
         let client = Rc::clone(self.member.client());
         let recorder = self.member.recorder().clone();
         // Only a late commit can have partitions that the member has given up.

@@ -256,7 +256,8 @@ impl Link {
         }
         let outgoing = encode(request, version, correlation_id, CLIENT_ID)?;
         assert_eq!(outgoing.splices.len(), spliced.len(), "each has its bytes");
-        let (mut rest, mut position) = (outgoing.bytes.as_slice(), 0);
+        let mut rest = outgoing.bytes.as_slice();
+        let mut position = 0;
         let mut frame = Vec::new();
         for (splice, bytes) in outgoing.splices.iter().zip(spliced) {
             assert_eq!(splice.len, bytes.len(), "the length was announced");

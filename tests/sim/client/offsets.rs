@@ -186,7 +186,8 @@ impl Client {
             .call_group(group, &request)
             .await
             .inspect_err(|_| self.forget_coordinators())?;
-        let (answer, completed) = (reply.read()?, recorder.now());
+        let answer = reply.read()?;
+        let completed = recorder.now();
         let missing = || CallError::Lost("an answer without the group".to_owned());
         let found = answer.groups.iter().next().ok_or_else(missing)?;
         CallError::check(found.error_code).inspect_err(|_| self.forget_coordinators())?;

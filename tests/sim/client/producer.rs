@@ -285,7 +285,8 @@ impl Shared {
                 false
             }
             Ok(awaited) => {
-                let (shared, link) = (Rc::clone(self), Rc::clone(link));
+                let shared = Rc::clone(self);
+                let link = Rc::clone(link);
                 let waiting = async move {
                     let answered = awaited
                         .answer()

@@ -140,7 +140,8 @@ impl Reader {
         let fetches = self
             .core
             .take_fetches(|name| client.leader(name), clock_ms());
-        let (mut count, mut asked) = (0, false);
+        let mut count = 0;
+        let mut asked = false;
         for (broker, partitions) in fetches {
             asked = true;
             count += self.fetch(broker, &partitions).await;
@@ -319,9 +320,8 @@ impl Reader {
             Isolation::ReadUncommitted => data.high_watermark,
         };
         let has_more = self.position(name).is_some_and(|position| position.0 < end);
-        let (completed, known) = (self.recorder.now(), |at: i64| {
-            (at >= 0).then_some(Offset(at))
-        });
+        let completed = self.recorder.now();
+        let known = |at: i64| (at >= 0).then_some(Offset(at));
         self.recorder.with(|history| {
             // A leader that may not know the latest bounds still serves committed records. Only an
             // answer at the end says that there are no more. Others may be empty for lack of room.
@@ -352,7 +352,8 @@ impl Reader {
             self.failed(name, code);
             return 0;
         }
-        let (recorder, reader) = (self.recorder.clone(), self.number);
+        let recorder = self.recorder.clone();
+        let reader = self.number;
         let at = recorder.now();
         self.note_bounds(log, name, data, invoked);
         let aborted = data.aborted_transactions.iter().flatten();

@@ -101,7 +101,9 @@ impl Client {
             batches: Vec::new(),
             keys: BTreeMap::new(),
         };
-        let (mut next, mut empty_answers, mut is_stable) = (Offset(0), 0, true);
+        let mut next = Offset(0);
+        let mut empty_answers = 0;
+        let mut is_stable = true;
         loop {
             let request = FetchRequest {
                 isolation_level: is_stable.into(),

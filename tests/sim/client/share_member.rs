@@ -194,7 +194,8 @@ impl ShareReply {
         };
         for topic in &response.responses {
             for one in &topic.partitions {
-                let (index, records) = (one.partition_index, decoded(one.records));
+                let index = one.partition_index;
+                let records = decoded(one.records);
                 reply.codes.insert(
                     index,
                     [one.error_code, one.acknowledge_error_code].map(ErrorCode::from_i16),
@@ -240,7 +241,8 @@ impl Client {
         partition: i32,
     ) -> Result<BTreeMap<i64, PlainRecord>, CallError> {
         self.refresh(&[topic]).await?;
-        let (mut all, mut next) = (BTreeMap::new(), 0);
+        let mut all = BTreeMap::new();
+        let mut next = 0;
         loop {
             let (records, _) = self.plain_records_from((topic, partition), next).await?;
             let Some((last, _)) = records.last_key_value() else {
@@ -286,7 +288,8 @@ impl Client {
 
 /// The records of some batches by their offsets.
 fn decoded(records: Records<'_>) -> BTreeMap<i64, PlainRecord> {
-    let (mut all, mut scratch) = (BTreeMap::new(), Vec::new());
+    let mut all = BTreeMap::new();
+    let mut scratch = Vec::new();
     let bytes = if let Records::Bytes(bytes) = records {
         bytes
     } else {

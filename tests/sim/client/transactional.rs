@@ -290,9 +290,11 @@ impl Transactional {
 
     /// Asks the coordinators whatever is next, until there is nothing.
     async fn coordinate(&mut self) -> Result<(), TransactionError> {
-        let (end, id) = (now() + STEP_LIMIT, self.core.id().to_owned());
+        let end = now() + STEP_LIMIT;
+        let id = self.core.id().to_owned();
         loop {
-            let (client, version) = (&self.client, self.core.version());
+            let client = &self.client;
+            let version = self.core.version();
             let Some(request) = self.core.next_request() else {
                 return Ok(());
             };

@@ -81,7 +81,8 @@ impl Rig {
         self.on_client(async move {
             let topic = client.all_topics().await.unwrap()[0].id;
             for partition in 0..PARTITIONS {
-                let (log, mut read) = (Log { topic, partition }, Vec::new());
+                let log = Log { topic, partition };
+                let mut read = Vec::new();
                 for broker in [0, 1_000, 2_000].map(BrokerId) {
                     read.push(client.read_replica(broker, log).await.unwrap());
                 }
@@ -154,7 +155,8 @@ fn a_disk_that_hangs_ends_early_answers_and_holds_back_a_log_start() {
         assert!(rig.is_acknowledged_early(Acks::Leader).await);
         sleep(MOMENT).await;
         assert!(!rig.is_acknowledged_early(Acks::All).await);
-        let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+        let client = Rc::clone(&rig.client);
+        let recorder = rig.recorder.clone();
         let deleting = async move {
             client
                 .delete_records(&TopicPartition::new(TOPIC, 0), Offset(20), &recorder)

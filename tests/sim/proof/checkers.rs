@@ -169,7 +169,8 @@ fn copies_of_a_compacted_log_may_differ_only_by_what_compaction_removed() {
         let breach = replicas::check(log, &[copy(&whole), copy(other)], true);
         assert_eq!(breach.is_none(), is_sound, "{other:?}");
     }
-    let (mut aborted, mut undecided) = (copy(&whole), copy(&whole));
+    let mut aborted = copy(&whole);
+    let mut undecided = copy(&whole);
     aborted.batches[1].is_aborted = true;
     undecided.last_stable_offset = Offset(2);
     for other in [aborted, undecided] {

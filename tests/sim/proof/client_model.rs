@@ -100,16 +100,16 @@ async fn connect(bootstrap: String, patience: Duration) -> Cluster {
 }
 
 async fn storm(rig: &Rig, stage: &Stage, client: streambus_shards::sim::HostId) {
-    let (network, draws) = (rig.world.network(), &stage.draws);
+    let network = rig.world.network();
+    let draws = &stage.draws;
     let began = now();
     while began.elapsed() < STORM {
         sleep(draws.millis(8_000)).await;
-        let (node, length) = (
-            rig.nodes()
-                .nth(usize::try_from(draws.below(3)).unwrap())
-                .unwrap(),
-            draws.millis(8_000),
-        );
+        let node = rig
+            .nodes()
+            .nth(usize::try_from(draws.below(3)).unwrap())
+            .unwrap();
+        let length = draws.millis(8_000);
         match draws.below(5) {
             0 => rig
                 .nodes()

@@ -87,9 +87,11 @@ impl Rig {
     async fn trouble(&self) {
         let nodes: Vec<&Node> = self.nodes().collect();
         let nth = usize::try_from(draw(3)).expect("a small number");
-        let (node, network) = (nodes[nth], self.world.network());
+        let node = nodes[nth];
+        let network = self.world.network();
         let others = [1, 2].map(|step| nodes[(nth + step) % 3].host());
-        let (host, disk) = (node.host(), self.world.disk(node.host()));
+        let host = node.host();
+        let disk = self.world.disk(node.host());
         let kind = draw(11);
         self.world.note(format!("trouble {kind} with node {nth}"));
         match kind {
@@ -136,7 +138,8 @@ impl Rig {
 
 async fn random_trouble(rig: Rc<Rig>) {
     let over = Rc::new(Cell::new(false));
-    let (working, is_over) = (Rc::clone(&rig), Rc::clone(&over));
+    let working = Rc::clone(&rig);
+    let is_over = Rc::clone(&over);
     let work = spawn(async move {
         while !is_over.get() {
             working.produce(40, 20_000).await;
@@ -292,7 +295,8 @@ impl Rig {
 }
 
 async fn slow_disk(rig: Rc<Rig>) {
-    let (usual, usual_p99) = (rig.time_to_produce().await, rig.usual_p99().await);
+    let usual = rig.time_to_produce().await;
+    let usual_p99 = rig.usual_p99().await;
     let node = rig
         .nodes()
         .nth(usize::try_from(draw(3)).expect("a small number"));
@@ -417,7 +421,8 @@ async fn racks(rig: Rc<Rig>) {
         let log = client
             .log_of(&TopicPartition::new(TOPIC, 0))
             .expect("it was written");
-        let (leader, follower) = (BrokerId(0), BrokerId(1_000));
+        let leader = BrokerId(0);
+        let follower = BrokerId(1_000);
         // Each row: who is asked, the rack, and unless it refuses, the broker that it names.
         for (broker, rack, expected) in [
             (leader, "", Some(None)),
@@ -534,7 +539,8 @@ async fn outdated_node(rig: Rc<Rig>) {
         rig.world.network().partition(rig.node.host(), other.host());
     }
     sleep(Duration::from_secs(3)).await;
-    let (outdated, current) = (only(&rig.node), only(&rig.others[0]));
+    let outdated = only(&rig.node);
+    let current = only(&rig.others[0]);
     let deleting = async move {
         let recorder = Recorder::new();
         let id = current.create_topic("new", 1, &[], 50, &recorder).await;

@@ -169,7 +169,8 @@ async fn a_passing_refusal_is_no_lost_race(rig: Rc<Rig>) {
 async fn a_leader_in_doubt_refuses_nothing_for_good(rig: Rc<Rig>) {
     let client = rig.new_client();
     let send = async |batches: [Vec<u8>; 2]| {
-        let (client, to) = (Rc::clone(&client), TopicPartition::new(TOPIC, 0));
+        let client = Rc::clone(&client);
+        let to = TopicPartition::new(TOPIC, 0);
         let sending = async move { client.pipeline(&to, &[&batches[0], &batches[1]]).await };
         rig.on_client(sending).await
     };
@@ -190,7 +191,8 @@ async fn a_transaction_takes_no_offset(rig: Rc<Rig>) {
         let client = rig.new_client();
         let writing = async move {
             let started = Transactional::start(client, "t", version, 10_000).await;
-            let (mut producer, to) = (started.unwrap(), TopicPartition::new(TOPIC, 0));
+            let mut producer = started.unwrap();
+            let to = TopicPartition::new(TOPIC, 0);
             let value = Value {
                 producer: 1,
                 sequence: 0,

@@ -60,7 +60,8 @@ impl Rig {
 async fn damaged_block(rig: Rc<Rig>, kind: u64, scrubs: bool) {
     let (path, at) = rig.first_record_in("tbl").await;
     let disk = rig.world.disk(rig.node.host());
-    let (sound, sector) = (disk.read(&path), at / 512 * 512);
+    let sound = disk.read(&path);
+    let sector = at / 512 * 512;
     assert!(match kind {
         0 => disk.rot(&path, at),
         1 => disk.misplace((&path, sector + 2_048), (&path, sector)),

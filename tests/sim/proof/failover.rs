@@ -155,7 +155,8 @@ fn a_node_hands_its_partitions_over_before_it_stops() {
 /// Lets a member run for a while. Returns how often its partitions changed.
 async fn take_part(rig: &Rig, mut member: GroupMember, seconds: u64) -> (GroupMember, usize) {
     let running = async move {
-        let (end, mut changes) = (now() + Duration::from_secs(seconds), 0);
+        let end = now() + Duration::from_secs(seconds);
+        let mut changes = 0;
         while now() < end {
             changes += usize::from(member.next_change().await.unwrap().is_some());
             sleep(Duration::from_millis(50)).await;

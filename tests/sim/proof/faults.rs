@@ -294,7 +294,8 @@ fn offsets_and_retention_outlast_jumps_in_both_directions() {
         let jump_ms = || rig.node.health().unwrap().troubles().clock_jump_ms;
         let partition = TopicPartition::new(TOPIC, 0);
         let commit = |group| {
-            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let client = Rc::clone(&rig.client);
+            let recorder = rig.recorder.clone();
             let offsets = [(partition.clone(), Offset(7))].into();
             rig.on_client(async move {
                 while client
@@ -324,7 +325,8 @@ fn offsets_and_retention_outlast_jumps_in_both_directions() {
         sleep(Duration::from_mins(21)).await;
         assert_eq!(rig.held().await, 0, "retention goes on");
         for group in [0, 1] {
-            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let client = Rc::clone(&rig.client);
+            let recorder = rig.recorder.clone();
             let partitions = [partition.clone()];
             let asking = async move {
                 // The broker has closed the idle connections.

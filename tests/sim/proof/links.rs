@@ -240,7 +240,8 @@ fn nothing_waits_for_replicas_that_have_left() {
         // It takes what is sent to it, and is fenced after a second.
         rig.world
             .stall(rig.nth(3).host(), 0, Duration::from_secs(20));
-        let (began, asking) = (now(), Rc::clone(&rig));
+        let began = now();
+        let asking = Rc::clone(&rig);
         let commit = spawn(async move {
             let committing = async |it: Rc<Client>| {
                 let offsets = BTreeMap::from([(TopicPartition::new(TOPIC, 0), Offset(0))]);
@@ -266,7 +267,8 @@ fn nothing_waits_for_replicas_that_have_left() {
             ),
             "{refused:?}"
         );
-        let ((acknowledged, produced), (commit, committed)) = (produce.await, commit.await);
+        let (acknowledged, produced) = produce.await;
+        let (commit, committed) = commit.await;
         assert!(acknowledged == 0 && commit.is_err(), "{commit:?}");
         let waited = produced.max(committed);
         assert!(

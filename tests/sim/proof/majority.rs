@@ -94,7 +94,8 @@ impl Rig {
 
     /// Lets a node lead only if it must.
     async fn rest(&self, nth: usize) {
-        let (broker, setting) = (format!("{nth}000"), ("node.maintenance", "true"));
+        let broker = format!("{nth}000");
+        let setting = ("node.maintenance", "true");
         let set = async move |it: Rc<Client>| it.set((4, &broker), setting).await;
         self.ask(set).await.unwrap();
     }
@@ -182,7 +183,8 @@ fn a_slow_follower_delays_no_commit_of_a_majority() {
 fn groups_commit_on_a_majority_if_the_cluster_says_so() {
     apart((0, 3), &[], |rig| async move {
         let commit = async || {
-            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let client = Rc::clone(&rig.client);
+            let recorder = rig.recorder.clone();
             let committing = async move {
                 let offsets = BTreeMap::from([(TopicPartition::new(TOPIC, 0), Offset(0))]);
                 let _ = client.find_coordinator(1).await;
@@ -217,7 +219,8 @@ fn a_follower_that_always_lags_takes_over_when_it_is_asked_to() {
         rig.world
             .network()
             .slow(rig.nth(A).host(), rig.nth(B).host(), 100);
-        let (busy, end) = (Rc::clone(&rig), now() + FENCED);
+        let busy = Rc::clone(&rig);
+        let end = now() + FENCED;
         let load = streambus_shards::spawn(async move { busy.write(6_000).await });
         rig.rest(A).await;
         while rig.leaders_of(TOPIC).await.contains(&1) {

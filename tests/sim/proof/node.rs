@@ -36,7 +36,8 @@ fn lived(seed: u64) -> Report<()> {
 fn a_node_starts_serves_and_starts_again_whatever_ended_it() {
     // Proves that the shipped start-up, service and drain run in the world, and repeat from a seed.
     for seed in 0..10 {
-        let (first, second) = (lived(seed), lived(seed));
+        let first = lived(seed);
+        let second = lived(seed);
         let good: Result<(), Failure> = Ok(());
         assert_eq!(first.result, good, "seed {seed}: {:#?}", first.notes);
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");

@@ -339,7 +339,8 @@ fn an_isolated_node_gives_no_metadata() {
 fn a_node_that_is_removed_while_it_is_cut_off_ends() {
     with_observers(0, |rig| async move {
         rig.start_and_await(3).await;
-        let (removed, network) = (rig.nth(3).host(), rig.world.network());
+        let removed = rig.nth(3).host();
+        let network = rig.world.network();
         for voter in 0..3 {
             network.partition(removed, rig.nth(voter).host());
         }

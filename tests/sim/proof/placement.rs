@@ -67,7 +67,8 @@ impl Rig {
 
     /// Moves the topic to these brokers, and waits until it is there.
     async fn move_to_brokers(&self, brokers: Vec<i32>) {
-        let (client, to) = (Rc::clone(&self.client), brokers.clone());
+        let client = Rc::clone(&self.client);
+        let to = brokers.clone();
         let moved = async move { client.reassign_topic(TOPIC, PARTITIONS, &to, 1_000).await };
         assert!(self.on_client(moved).await, "the partitions move");
         let has_arrived = move |partition: &Partition| {
@@ -109,7 +110,8 @@ async fn moves_with_crashes(rig: Rc<Rig>) {
     // More than a memtable, so that a copy is read from tables too.
     assert_eq!(rig.produce(600, 30_000).await, 600);
     let over = Rc::new(Cell::new(false));
-    let (working, is_over) = (Rc::clone(&rig), Rc::clone(&over));
+    let working = Rc::clone(&rig);
+    let is_over = Rc::clone(&over);
     let work = spawn(async move {
         while !is_over.get() {
             working.produce(30, 20_000).await;
@@ -117,7 +119,8 @@ async fn moves_with_crashes(rig: Rc<Rig>) {
     });
     let nodes: Vec<&Node> = rig.nodes().collect();
     for _ in 0..8 {
-        let (client, to) = (Rc::clone(&rig.client), rig.some_cores());
+        let client = Rc::clone(&rig.client);
+        let to = rig.some_cores();
         let to = (draw(6) > 0).then_some(to);
         let asking = async move { client.try_reassign(TOPIC, PARTITIONS, to.as_deref()).await };
         // A node may not know yet how many cores another one has now.
@@ -168,7 +171,8 @@ fn a_move_between_cores_keeps_the_log_start() {
         rig.reconfigure(&rig.node, two_cores).await;
         assert_eq!(rig.produce(300, 30_000).await, 300);
         for (index, before) in [(0, 37), (1, 100)] {
-            let (client, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+            let client = Rc::clone(&rig.client);
+            let recorder = rig.recorder.clone();
             let partition = TopicPartition::new(TOPIC, index);
             let cut = async move {
                 client

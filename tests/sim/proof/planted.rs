@@ -20,7 +20,8 @@ fn every_planted_bug_is_caught() {
     // Proves that the swarm hits each bug within some seeds, and that its rule's checker reports
     // it.
     hide_all_panics();
-    let (next, missed) = (AtomicUsize::new(0), Mutex::new(Vec::new()));
+    let next = AtomicUsize::new(0);
+    let missed = Mutex::new(Vec::new());
     let work = || {
         while let Some(bug) = BUGS.get(next.fetch_add(1, Ordering::Relaxed)) {
             let mut seeds: Vec<u64> = bug.candidates(1, bug.within).collect();

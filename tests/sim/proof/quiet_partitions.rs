@@ -55,7 +55,8 @@ impl Follower {
         self.request.topics = topics.collect();
         let broker = self.client.leader(&TopicPartition::new(TOPIC, 0));
         let reply = self.client.call(broker, &self.request).await.unwrap();
-        let (response, mut fetched) = (reply.read().unwrap(), Fetched::default());
+        let response = reply.read().unwrap();
+        let mut fetched = Fetched::default();
         assert_eq!(response.error_code, 0);
         if response.session_id != 0 {
             self.request.session_id = response.session_id;

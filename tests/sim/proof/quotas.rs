@@ -63,7 +63,8 @@ fn with_tenant<F: Future<Output = ()> + 'static>(body: impl FnOnce(Rc<Tenancy>) 
             let operator = client_of(&nodes, NODE_PORT);
             let tenancy = Rc::new(Tenancy { nodes, operator });
             tenancy.alter(true, &[]).await;
-            let (client, recorder) = (tenancy.client(), Recorder::new());
+            let client = tenancy.client();
+            let recorder = Recorder::new();
             let made = client.create_topic(TOPIC, PARTITIONS, &[], 50, &recorder);
             assert!(made.await.is_some());
             drop(client);
@@ -171,10 +172,14 @@ impl Tenancy {
         batch: &[u8],
         reconnects: bool,
     ) -> u64 {
-        let (stored, throttled) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(false)));
+        let stored = Rc::new(Cell::new(0));
+        let throttled = Rc::new(Cell::new(false));
         let sender = |index: &i32| {
-            let (this, batch, index) = (Rc::clone(self), batch.to_vec(), *index);
-            let (stored, throttled) = (Rc::clone(&stored), Rc::clone(&throttled));
+            let this = Rc::clone(self);
+            let batch = batch.to_vec();
+            let index = *index;
+            let stored = Rc::clone(&stored);
+            let throttled = Rc::clone(&throttled);
             spawn(async move {
                 let mut client = this.client();
                 loop {
@@ -201,7 +206,8 @@ impl Tenancy {
 
 /// A batch of ten records and about this many bytes.
 fn batch(bytes: usize, producer: Option<i64>) -> Vec<u8> {
-    let (mut builder, value) = (BatchBuilder::new(Codec::None), vec![7; bytes / 10 - 22]);
+    let mut builder = BatchBuilder::new(Codec::None);
+    let value = vec![7; bytes / 10 - 22];
     if let Some(id) = producer {
         builder.set_producer(ProducerId(id), ProducerEpoch(0), 0);
     }
@@ -304,7 +310,8 @@ fn a_byte_rate_holds_wherever_the_load_goes() {
             assert_near(what, batches.await * 4_000, 100_000);
             assert_near(what, tenancy.used("bytes_per_second").await, 100_000);
         }
-        let (client, mut bytes) = (tenancy.client(), 0);
+        let client = tenancy.client();
+        let mut bytes = 0;
         // Each connection's first fetch comes before any pause.
         for index in (0..PARTITIONS).chain(0..PARTITIONS) {
             fetch(&client, index).await;
@@ -324,7 +331,8 @@ fn a_byte_rate_holds_wherever_the_load_goes() {
 #[test]
 fn each_other_rate_holds() {
     with_tenant(async |tenancy| {
-        let (all, batch) = ([1, 2, 3, 4, 5], batch(1_000, None));
+        let all = [1, 2, 3, 4, 5];
+        let batch = batch(1_000, None);
         // A connection that has last seen a higher quota must not bring it back.
         tenancy
             .alter(false, &[("records_per_second", 1 << 30)])
@@ -357,7 +365,8 @@ fn a_rate_holds_after_the_node_that_counts_has_failed() {
         let homes: Vec<_> = tenancy.nodes.iter().filter(shows).collect();
         assert_eq!(homes.len(), 1);
         homes[0].kill(Kill::Power);
-        let (all, batch) = ([0, 1, 2, 3, 4, 5], batch(4_000, None));
+        let all = [0, 1, 2, 3, 4, 5];
+        let batch = batch(4_000, None);
         let meanwhile = tenancy.batches_a_second(&all, &batch, false).await * 4_000;
         assert!((50_000..=200_000).contains(&meanwhile), "{meanwhile}");
         let batches = tenancy.batches_a_second(&all, &batch, false).await;
@@ -369,7 +378,8 @@ fn a_rate_holds_after_the_node_that_counts_has_failed() {
 fn a_raised_quota_ends_a_pause() {
     with_tenant(async |tenancy| {
         tenancy.alter(false, &[("bytes_per_second", 100)]).await;
-        let (client, batch) = (tenancy.client(), batch(50_000, None));
+        let client = tenancy.client();
+        let batch = batch(50_000, None);
         assert!(produce(&client, 0, &batch).await.unwrap() > 50_000);
         let began = now();
         let waiting = spawn(async move { produce(&client, 0, &batch).await });
@@ -384,7 +394,8 @@ fn a_raised_quota_ends_a_pause() {
 fn a_full_tenant_reads_and_deletes_and_writes_again() {
     with_tenant(async |tenancy| {
         tenancy.alter(false, &[("stored_bytes", 100_000)]).await;
-        let (client, batch) = (tenancy.client(), batch(10_000, None));
+        let client = tenancy.client();
+        let batch = batch(10_000, None);
         let mut stored = 0;
         let refused = loop {
             match produce(&client, 0, &batch).await {
@@ -570,7 +581,8 @@ fn many_short_lived_producers_together_get_the_rate() {
             let settled = now() + Duration::from_mins(1);
             let stored = Rc::new(Cell::new(0));
             let sender = |number: i32| {
-                let (tenancy, stored) = (Rc::clone(&tenancy), Rc::clone(&stored));
+                let tenancy = Rc::clone(&tenancy);
+                let stored = Rc::clone(&stored);
                 spawn(async move {
                     loop {
                         let sent =

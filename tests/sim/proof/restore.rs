@@ -461,7 +461,8 @@ fn no_old_copy_revives_deleted_keys() {
         let scenario = move |rig: Rc<Rig>| async move {
             rig.write(300).await;
             sleep(SETTLED).await;
-            let (began, backup) = (rig.recorder.now(), rig.back_up(0, taken).await);
+            let began = rig.recorder.now();
+            let backup = rig.back_up(0, taken).await;
             rig.write(90).await;
             sleep(Duration::from_mins(1)).await;
             rig.node.kill(Kill::Power);

@@ -185,7 +185,8 @@ where
             client,
             producers: std::cell::Cell::new(0),
         });
-        let (maker, recorder) = (Rc::clone(&rig.client), rig.recorder.clone());
+        let maker = Rc::clone(&rig.client);
+        let recorder = rig.recorder.clone();
         let made = async move {
             maker
                 .create_topic(TOPIC, PARTITIONS, &configs, 50, &recorder)
@@ -243,7 +244,8 @@ impl Rig {
             acks,
             config,
         };
-        let (client, recorder) = (Rc::clone(&self.client), self.recorder.clone());
+        let client = Rc::clone(&self.client);
+        let recorder = self.recorder.clone();
         let work = async move {
             let names: Vec<_> = (0..PARTITIONS)
                 .map(|index| TopicPartition::new(TOPIC, index))
@@ -300,7 +302,8 @@ impl Rig {
 
     /// Reads every partition from its beginning to its end; `None` if that takes too long.
     pub(crate) async fn read_all(&self, first_reader: u32) -> Option<Vec<Pass>> {
-        let (client, recorder) = (Rc::clone(&self.client), self.recorder.clone());
+        let client = Rc::clone(&self.client);
+        let recorder = self.recorder.clone();
         let reading = async move {
             let mut passes = Vec::new();
             for (number, index) in (first_reader..).zip(0..PARTITIONS) {
@@ -335,7 +338,8 @@ impl Rig {
 
     /// How many records the partitions hold together, as their bounds tell.
     pub(crate) async fn held(&self) -> i64 {
-        let (client, recorder) = (Rc::clone(&self.client), self.recorder.clone());
+        let client = Rc::clone(&self.client);
+        let recorder = self.recorder.clone();
         let looking = async move {
             let reader = Reader::new(Rc::clone(&client), 800, 0, recorder);
             let mut held = 0;

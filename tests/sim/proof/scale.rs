@@ -28,7 +28,8 @@ async fn messages(
     let counts = || {
         ["streambus_mesh_hops_total", "streambus_cluster_sends_total"].map(|name| rig.sum_of(name))
     };
-    let (before, end) = (counts(), now() + WINDOW);
+    let before = counts();
+    let end = now() + WINDOW;
     for partition in to.iter().cycle().take(records) {
         producer.send(partition, 100);
         assert!(producer.flush(WINDOW).await);

@@ -100,7 +100,8 @@ impl Rig {
 
     /// Writes one compressed batch with these keys. Key `n` has a value of `n` bytes.
     pub(crate) async fn put(&self, index: i32, keys: impl IntoIterator<Item = u16>) {
-        let (client, name) = (self.connect(CORE_PORT), TopicPartition::new(TOPIC, index));
+        let client = self.connect(CORE_PORT);
+        let name = TopicPartition::new(TOPIC, index);
         client.refresh(&[TOPIC]).await.unwrap();
         let mut batch = BatchBuilder::new(Codec::Lz4);
         for key in keys {
@@ -204,7 +205,8 @@ impl Worker {
 
 async fn deliveries_end(rig: Rc<Rig>) {
     rig.put(0, 0..7).await;
-    let (mut one, mut two) = (rig.worker("one").await, rig.worker("two").await);
+    let mut one = rig.worker("one").await;
+    let mut two = rig.worker("two").await;
     assert_eq!(one.take(9).await, counted(0..7, 1));
     assert_eq!(one.says(0..3, ACCEPT).await, DONE);
     assert_eq!(one.position().await, (3, 4), "the start does not trail");
@@ -315,7 +317,8 @@ fn share_sessions_follow_their_epochs_and_their_limit() {
     queue(async |rig| {
         rig.tune(BROKERS, "group.share.max.share.sessions=1").await;
         rig.put(0, 0..1).await;
-        let (mut one, mut two) = (rig.worker("one").await, rig.worker("two").await);
+        let mut one = rig.worker("one").await;
+        let mut two = rig.worker("two").await;
         assert_eq!(one.take(1).await, [(0, 1)]);
         let broker = *one.member.sessions.keys().next().unwrap();
         one.member.sessions.insert(broker, 7);
@@ -344,7 +347,8 @@ fn share_sessions_follow_their_epochs_and_their_limit() {
 #[test]
 fn a_held_record_stops_no_other_member() {
     queue(async |rig| {
-        let (mut one, mut two) = (rig.worker("one").await, rig.worker("two").await);
+        let mut one = rig.worker("one").await;
+        let mut two = rig.worker("two").await;
         rig.put(0, [1]).await;
         assert_eq!(one.take(1).await, [(0, 1)]);
         two.member.fetch.share_acquire_mode = 0;
@@ -370,7 +374,8 @@ fn waiting_members_wake_each_other() {
             }));
         }
         sleep(SECOND).await;
-        let (began, mut got) = (now(), Vec::new());
+        let began = now();
+        let mut got = Vec::new();
         rig.put(0, [1]).await;
         for one in waiting {
             got.extend(one.await.0);

@@ -215,10 +215,8 @@ impl Site {
         let reply = patiently(async || self.call(positions[0].0, &request).await)
             .await
             .unwrap();
-        let (topic, mut reads) = (
-            reply.read().unwrap().responses.iter().next().unwrap(),
-            Vec::new(),
-        );
+        let topic = reply.read().unwrap().responses.iter().next().unwrap();
+        let mut reads = Vec::new();
         for one in &topic.partitions {
             let aborted = one
                 .aborted_transactions
@@ -236,7 +234,8 @@ impl Site {
 
     /// All batches of partition 0, from its leader.
     async fn all(&self) -> Vec<u8> {
-        let (start, end) = (self.offset(EARLIEST).await, self.offset(LATEST).await);
+        let start = self.offset(EARLIEST).await;
+        let end = self.offset(LATEST).await;
         let reading = self.log(0, self.leader(0).await.try_into().unwrap(), start, end);
         streambus_shards::timeout(Duration::from_mins(1), reading)
             .await
@@ -250,7 +249,8 @@ impl Site {
     }
 
     async fn delete_before(&self, offset: i64) {
-        let (partition, recorder) = (TopicPartition::new(TOPIC, 0), Recorder::new());
+        let partition = TopicPartition::new(TOPIC, 0);
+        let recorder = Recorder::new();
         self.leader(0).await;
         let start = self
             .client

@@ -26,7 +26,8 @@ fn partition() -> TopicPartition {
 
 /// Commits and reads until the seed's work is over.
 pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>) {
-    let (mut offset, own) = (0, [partition()]);
+    let mut offset = 0;
+    let own = [partition()];
     while !scene.over.get() {
         scene.pause(PAUSE).await;
         client.find_leaders(&own).await;
@@ -54,7 +55,8 @@ pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>) {
 
 /// Reads what each group has committed, when all is well. Returns whether all could be read.
 pub(super) async fn read_all(scene: &Scene, client: &Client) -> bool {
-    let (end, own) = (now() + READ_LIMIT, [partition()]);
+    let end = now() + READ_LIMIT;
+    let own = [partition()];
     // The client's own knowledge of the topic's id.
     while client.refresh(&[TOPIC]).await.is_err() && now() < end {
         sleep(client.config().retry_pause).await;

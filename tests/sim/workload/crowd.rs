@@ -86,7 +86,8 @@ pub(super) async fn topics_come_and_go(scene: &Rc<Scene>) -> Result<(), Breach> 
     let shared = Rc::clone(scene);
     let working = async move {
         for round in 0..ROUNDS {
-            let (name, began) = (format!("beside-the-crowd-{round}"), now());
+            let name = format!("beside-the-crowd-{round}");
+            let began = now();
             let coming_and_going = async {
                 let created = client.create_topic(&name, 2, &[], CREATE_TRIES, &shared.recorder);
                 let id = created.await?;

@@ -98,7 +98,8 @@ pub(super) async fn run(scene: &Rc<Scene>) -> Option<restore::Snapshot> {
 }
 
 fn next_fault(scene: &Scene) -> (FaultKind, &Node) {
-    let (kinds, aim) = (&scene.mix.faults.kinds, scene.luck.aim.take());
+    let kinds = &scene.mix.faults.kinds;
+    let aim = scene.luck.aim.take();
     let mut kind = *scene.trouble.one_of(kinds);
     // A seed loses one disk, so most keep that for a bad moment.
     if aim.is_some_and(|(_, is_worst)| is_worst) && kinds.contains(&FaultKind::Wipe) {
@@ -185,7 +186,8 @@ fn victim(scene: &Scene, kind: FaultKind, aim: Option<usize>) -> &Node {
 }
 
 async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &TransientFaults) {
-    let (world, host) = (&scene.world, node.host());
+    let world = &scene.world;
+    let host = node.host();
     let disk = world.disk(host);
     let lane = node.lane_dir(scene.trouble.count(0, scene.mix.node.lanes - 1));
     let under = if scene.trouble.percent(50) {
@@ -329,10 +331,8 @@ fn other_nodes(scene: &Scene, node: HostId) -> Vec<HostId> {
 }
 
 fn strike_link(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &TransientFaults) {
-    let (network, other) = (
-        scene.world.network(),
-        *scene.trouble.one_of(&other_nodes(scene, node)),
-    );
+    let network = scene.world.network();
+    let other = *scene.trouble.one_of(&other_nodes(scene, node));
     if kind == FaultKind::SlowLink {
         network.slow(node, other, *scene.trouble.one_of(&[100, 1_000]));
         return passing.undo_after(scene, move |scene| {
@@ -346,7 +346,8 @@ fn strike_link(scene: &Rc<Scene>, node: HostId, kind: FaultKind, passing: &Trans
 }
 
 fn isolate(scene: &Rc<Scene>, node: HostId, passing: &TransientFaults) {
-    let (network, direction) = (scene.world.network(), scene.trouble.between(0, 3));
+    let network = scene.world.network();
+    let direction = scene.trouble.between(0, 3);
     for other in other_nodes(scene, node) {
         match direction {
             0 => network.block(node, other),
@@ -434,7 +435,8 @@ pub(super) fn heal(scene: &Scene) {
         network.tiny_chunks(client, false);
     }
     for node in &scene.nodes {
-        let (host, disk) = (node.host(), scene.world.disk(node.host()));
+        let host = node.host();
+        let disk = scene.world.disk(node.host());
         disk.mend();
         disk.heal();
         disk.set_capacity("/", None);

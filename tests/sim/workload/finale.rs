@@ -48,10 +48,8 @@ pub(super) async fn read_everything(
     backup: Option<restore::Snapshot>,
 ) -> Result<(), Breach> {
     faults::heal(scene);
-    let (luck, loses_caches) = (
-        &scene.luck,
-        scene.mix.caches && is_mixed(scene.world.seed()),
-    );
+    let luck = &scene.luck;
+    let loses_caches = scene.mix.caches && is_mixed(scene.world.seed());
     if (luck.has_wiped.get() && (scene.mix.node.has_two_disks || loses_caches))
         || (luck.has_repairs.get() && loses_caches)
         || (luck.has_wiped.get() && strands(scene.world.seed()))
@@ -150,7 +148,8 @@ async fn elect_where_needed(scene: &Rc<Scene>) -> Result<(), Breach> {
                 removal::start(scene, node);
             }
         }
-        let (client, world) = (Rc::clone(&client), scene.world.clone());
+        let client = Rc::clone(&client);
+        let world = scene.world.clone();
         let mut excused = find_leaderless(scene);
         excused.retain(|(_, place)| second >= CLEAN_ELECTIONS_END && needs_operator(scene, place));
         let looking = async move {

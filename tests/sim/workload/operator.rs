@@ -46,7 +46,8 @@ pub(super) async fn run(scene: Rc<Scene>) {
         known.extend(vec![Operation::Remove; known.len()]);
     }
     known.retain(|operation| is_possible(&scene, *operation));
-    let (pause, mut client) = (scene.work.time(100, 1_000), scene.connections_to(NODE_PORT));
+    let pause = scene.work.time(100, 1_000);
+    let mut client = scene.connections_to(NODE_PORT);
     let mut is_abandoned = false;
     while !scene.healed.get() {
         scene.pause(pause).await;
@@ -146,12 +147,11 @@ async fn operate(
         return Ok(());
     }
     let topic = dice.one_of(if dice.percent(75) { &of_users } else { topics });
-    let (name, partitions) = (
-        &*topic.name,
-        i32::try_from(topic.partitions.len()).expect("a few"),
-    );
+    let name = &*topic.name;
+    let partitions = i32::try_from(topic.partitions.len()).expect("a few");
     let node = i32::try_from(dice.count(0, scene.nodes.len() - 1)).expect("a few");
-    let (broker, flag) = (node.to_string(), *dice.one_of(&["true", "false"]));
+    let broker = node.to_string();
+    let flag = *dice.one_of(&["true", "false"]);
     scene
         .world
         .note(format!("{operation:?}: {name}, node {node}, {flag}"));
@@ -202,7 +202,8 @@ async fn operate(
 
 /// The nodes of a reassignment. Half of them are away from the nodes that are down.
 fn destinations(scene: &Scene) -> Vec<i32> {
-    let (spares_the_dead, mut nodes) = (scene.work.percent(50), Vec::new());
+    let spares_the_dead = scene.work.percent(50);
+    let mut nodes = Vec::new();
     for (number, node) in (0..).zip(&scene.nodes) {
         nodes.insert(scene.work.count(0, nodes.len()), (number, node.is_alive()));
     }
@@ -220,7 +221,8 @@ async fn detour(scene: &Scene, client: &Client, topic: &Topic) -> Result<(), Cal
         .take(1)
         .flat_map(|it| &it.replicas);
     let before: Vec<i32> = replicas.map(|id| id.0).collect();
-    let (away, partitions) = (*scene.work.one_of(&before), topic.partitions.len());
+    let away = *scene.work.one_of(&before);
+    let partitions = topic.partitions.len();
     let node = usize::try_from(away)
         .ok()
         .and_then(|at| scene.nodes.get(at));

@@ -28,7 +28,8 @@ const CLAIM_LIMIT: Duration = Duration::from_mins(3);
 pub(super) type Wins = RefCell<BTreeMap<String, Offset>>;
 
 pub(super) async fn create(scene: &Rc<Scene>) -> bool {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let creating = async move {
         let configs = tiers::configs(&shared, &[(APPEND_CONDITIONS, "required".to_owned())]);
         let id = client
@@ -91,8 +92,10 @@ impl Racer {
 
     /// Claims the end that it has read, and writes bursts until one fails. True if none has.
     async fn lead(&mut self, bursts: usize) -> bool {
-        let (scene, first) = (Rc::clone(&self.scene), self.end());
-        let (mut offset, mut last) = (first, self.log.last().cloned());
+        let scene = Rc::clone(&self.scene);
+        let first = self.end();
+        let mut offset = first;
+        let mut last = self.log.last().cloned();
         for _ in 0..bursts {
             // Behind a refused claim, a later record may fit after the writer's own earlier ones.
             let most = if offset == first { 1 } else { usize::MAX };
@@ -143,7 +146,8 @@ async fn run(scene: Rc<Scene>, client: Rc<Client>, name: &'static str) {
 
 /// Lets a last writer claim the partition, and checks the log.
 pub(super) async fn finish(scene: &Rc<Scene>) -> Vec<Breach> {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let claiming = async move {
         let mut racer = Racer::new(Rc::clone(&shared), client, "z");
         while !(racer.read().await && racer.lead(2).await && racer.read().await) {

@@ -55,7 +55,8 @@ pub(super) async fn keep_reassigning(scene: Rc<Scene>, pause: Duration) {
 
 /// Has all topics commit on a majority, and now and then on the whole ISR, until the faults end.
 pub(super) async fn keep_changing_quorums(scene: Rc<Scene>) {
-    let (client, pause) = (scene.connections_to(NODE_PORT), scene.work.time(100, 2_000));
+    let client = scene.connections_to(NODE_PORT);
+    let pause = scene.work.time(100, 2_000);
     while !scene.healed.get() {
         let quorum = || {
             if scene.work.percent(80) {
@@ -81,17 +82,16 @@ pub(super) async fn keep_changing_quorums(scene: Rc<Scene>) {
 
 /// Moves the replicas of a node to one of its disks, until the faults end.
 pub(super) async fn keep_changing_disks(scene: Rc<Scene>) {
-    let (client, pause) = (scene.connections_to(NODE_PORT), scene.work.time(200, 4_000));
+    let client = scene.connections_to(NODE_PORT);
+    let pause = scene.work.time(200, 4_000);
     while !scene.healed.get() {
         scene.pause(pause).await;
         let topics = client.all_topics().await.unwrap_or_default();
         if topics.is_empty() {
             continue;
         }
-        let (topic, path) = (
-            scene.work.one_of(&topics),
-            *scene.work.one_of(&[DATA_DIR, SECOND_DIR]),
-        );
+        let topic = scene.work.one_of(&topics);
+        let path = *scene.work.one_of(&[DATA_DIR, SECOND_DIR]);
         let node = i32::try_from(scene.work.count(0, scene.nodes.len() - 1)).expect("a few");
         scene
             .world

@@ -114,8 +114,10 @@ async fn locate(client: &Client, partitions: &[TopicPartition]) {
 
 /// Sends some records to each such partition, with a history of their own.
 async fn write(scene: &Rc<Scene>, number: u32) -> Recorder {
-    let ((host, client), recorder) = (scene.client(), Recorder::new());
-    let (shared, own) = (Rc::clone(scene), recorder.clone());
+    let (host, client) = scene.client();
+    let recorder = Recorder::new();
+    let shared = Rc::clone(scene);
+    let own = recorder.clone();
     let writing = async move {
         let partitions = kept_whole(&shared);
         locate(&client, &partitions).await;

@@ -25,7 +25,8 @@ const DRAIN_LIMIT: Duration = Duration::from_mins(3);
 
 /// Creates the group with its settings, and the topic for its letters.
 pub(super) async fn create(scene: &Rc<Scene>) -> bool {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let creating = async move {
         let enabled = [("errors.deadletterqueue.group.enable", "true".to_owned())];
         let id = client
@@ -133,7 +134,8 @@ async fn work(scene: &Scene, member: &mut ShareMember, partition: i32) {
 
 /// Accepts all that is left, and checks the deliveries.
 pub(super) async fn finish(scene: &Rc<Scene>) -> Vec<Breach> {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let draining = async move {
         let mut member = ShareMember::new(client, "last", TOPIC);
         loop {
@@ -152,7 +154,8 @@ pub(super) async fn finish(scene: &Rc<Scene>) -> Vec<Breach> {
 
 /// `None` while the group has a lag.
 async fn judge(scene: &Scene, member: &ShareMember) -> Result<Option<Vec<Breach>>, CallError> {
-    let (positions, topic) = (member.positions().await?, &scene.mix.topics[0]);
+    let positions = member.positions().await?;
+    let topic = &scene.mix.topics[0];
     if positions.is_empty() || positions.iter().any(|(_, lag)| *lag != 0) {
         return Ok(None);
     }

@@ -137,7 +137,8 @@ impl<'a> StreamThread<'a> {
     }
 
     async fn beat(&mut self) -> Option<()> {
-        let (sent, request) = (self.scene.recorder.now(), self.request());
+        let sent = self.scene.recorder.now();
+        let request = self.request();
         self.epoch = self.epoch.max(0);
         let reply = self.client.ask_group(GROUP, &request).await.ok()?;
         let response = reply.read().ok()?;
@@ -208,7 +209,8 @@ async fn run(scene: Rc<Scene>, client: Rc<Client>, id: &'static str) {
 
 /// A last thread must get all tasks, once the sessions of the others have ended.
 pub(super) async fn finish(scene: &Rc<Scene>) -> Vec<Breach> {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let settling = async move {
         let mut thread = StreamThread::new(&shared, client, "z1");
         let all = 0..shared.mix.topics[0].partitions;

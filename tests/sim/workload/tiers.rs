@@ -15,10 +15,8 @@ const EMPTY_WITHIN: Duration = Duration::from_mins(2);
 
 /// Gives the nodes the store. Records leave the disks within a fraction of a second.
 pub(super) fn prepare(scene: &Scene) {
-    let (age_ms, object_bytes) = (
-        *scene.work.one_of(&[100, 100, 600]),
-        *scene.work.one_of(&[4 << 10, 64 << 10]),
-    );
+    let age_ms = *scene.work.one_of(&[100, 100, 600]);
+    let object_bytes = *scene.work.one_of(&[4 << 10, 64 << 10]);
     let retention_check_ms = *scene.work.one_of(&[200, 10_000]);
     for node in &scene.nodes {
         node.tier_to(&scene.store);
@@ -61,7 +59,8 @@ pub(super) fn configs(
 
 /// Changes the faults of the store until all faults end.
 pub(super) async fn keep_failing(scene: Rc<Scene>) {
-    let (dice, has_faults) = (&scene.trouble, scene.trouble.percent(70));
+    let dice = &scene.trouble;
+    let has_faults = scene.trouble.percent(70);
     while has_faults && !scene.healed.get() {
         scene.store.state().faults = StoreFaults {
             part: ["", "", "/data/", "/manifests/"][dice.count(0, 3)],

@@ -276,7 +276,8 @@ impl Copier {
             .with(|history| history.topics.keys().next().copied());
         let topic = topic.expect("it was made before");
         let number = scene.copies.with(|history| history.transactions.len());
-        let (mut logs, mut records) = (Vec::new(), Vec::new());
+        let mut logs = Vec::new();
+        let mut records = Vec::new();
         for sequence in (self.next..).take(items) {
             let index = i32::try_from(scene.work.between(0, 4)).expect("a partition");
             records.push(ToWrite {
@@ -364,7 +365,8 @@ pub(super) async fn take_over_once_more(
         if scene.work.percent(50) {
             continue;
         }
-        let (source, end) = (Source::of(id), now() + COPY_LIMIT);
+        let source = Source::of(id);
+        let end = now() + COPY_LIMIT;
         while copy_one(scene, client, &source).await.is_err() {
             if now() >= end {
                 let what = format!("{} cannot commit", group_name(source.group));

@@ -30,7 +30,8 @@ pub(super) fn prepare(scene: &Scene, version: u8) {
 
 /// Upgrades that node and finalizes, until the task is dropped. Faults may keep it from finishing.
 pub(super) fn begin(scene: &Rc<Scene>) -> Task<()> {
-    let ((host, client), shared) = (scene.client(), Rc::clone(scene));
+    let (host, client) = scene.client();
+    let shared = Rc::clone(scene);
     let running = async move { either(keep_editing(&client), upgrade(&shared, &client)).await };
     scene.world.spawn_on(host, running)
 }

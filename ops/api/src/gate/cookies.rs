@@ -71,7 +71,8 @@ impl Cookies {
     }
 
     fn signature(&self, headers: &HeaderMap) -> Option<Vec<u8>> {
-        let (name, lines) = (name(headers), headers.get_all(COOKIE).iter());
+        let name = name(headers);
+        let lines = headers.get_all(COOKIE).iter();
         let mut pairs = lines.flat_map(|line| line.as_bytes().split(|byte| *byte == b';'));
         let token = pairs.find_map(|pair| {
             let value = pair.trim_ascii().strip_prefix(name.as_bytes())?;
@@ -110,7 +111,8 @@ impl Cookies {
 
     /// The login of a request's session. The caller checks that it still holds.
     pub(crate) fn find(&self, headers: &HeaderMap, now: Instant) -> Option<Login> {
-        let (signature, mut kept) = (self.signature(headers)?, lock(&self.kept));
+        let signature = self.signature(headers)?;
+        let mut kept = lock(&self.kept);
         let one = kept.get_mut(&signature).filter(|one| one.lives(now))?;
         one.used = now;
         Some(one.login.clone())
@@ -137,7 +139,8 @@ mod tests {
 
     #[test]
     fn a_session_ends_when_idle_or_old() {
-        let (cookies, began) = (Cookies::new(), Instant::now());
+        let cookies = Cookies::new();
+        let began = Instant::now();
         let [busy, idle] = [(); 2].map(|()| cookies.begin(Login::of_user("a"), began));
         let lives = |port, token: &str, minutes| {
             let now = began + Duration::from_mins(minutes);
@@ -150,7 +153,8 @@ mod tests {
 
     #[test]
     fn a_call_that_lasts_learns_of_a_logout() {
-        let (cookies, now) = (Cookies::new(), Instant::now());
+        let cookies = Cookies::new();
+        let now = Instant::now();
         let headers = request(1, &cookies.begin(Login::of_user("a"), now));
         let login = cookies.find(&headers, now).unwrap();
         assert!(!login.has_logged_out());
@@ -160,7 +164,8 @@ mod tests {
 
     #[test]
     fn many_sessions_of_a_user_end_only_that_users() {
-        let (cookies, began) = (Cookies::new(), Instant::now());
+        let cookies = Cookies::new();
+        let began = Instant::now();
         let at = |ms| began + Duration::from_millis(ms);
         let other = cookies.begin(Login::of_user("b"), began);
         let own = (1..100).map(|ms| cookies.begin(Login::of_user("a"), at(ms)));

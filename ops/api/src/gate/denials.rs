@@ -82,7 +82,8 @@ impl Denials {
         )) {
             return;
         }
-        let (denials, caller) = (Arc::clone(self), caller.clone());
+        let denials = Arc::clone(self);
+        let caller = caller.clone();
         let sending = tokio::spawn(async move {
             let place = denials.pending.try_acquire();
             if place.is_err() || denials.send(&caller, fields.to_string()).await.is_err() {

@@ -70,7 +70,8 @@ impl Proof {
     }
 
     fn new(kind: ProofType, user: &str, bytes: &[u8]) -> Proof {
-        let (user, bytes) = (user.to_owned(), bytes.to_vec());
+        let user = user.to_owned();
+        let bytes = bytes.to_vec();
         Proof {
             kind,
             user,

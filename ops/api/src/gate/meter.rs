@@ -37,7 +37,8 @@ impl Meter {
         request: Request,
         next: Next,
     ) -> Result<Response, ApiError> {
-        let (caller, (mut parts, body)) = (caller.without_port(), request.into_parts());
+        let caller = caller.without_port();
+        let (mut parts, body) = request.into_parts();
         let prepaid = body.size_hint().exact().unwrap_or(1).min(PREPAID_BYTES_MAX);
         // One byte of the answer makes the call wait for earlier answers, while it can be refused.
         let before = PayCallRequest {

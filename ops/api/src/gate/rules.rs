@@ -102,7 +102,8 @@ fn open_hosts(settings: &Config, anonymous_is_super: bool) -> Vec<String> {
 
 impl Rules {
     pub(super) fn of(settings: &Config) -> Rules {
-        let (admin, security) = (&settings.admin, &settings.security);
+        let admin = &settings.admin;
+        let security = &settings.security;
         let listeners = settings.listeners.values();
         let has_logins = { listeners.clone() }
             .any(|one| !one.sasl.0.is_empty() || one.tls_client_auth != ClientAuth::None);

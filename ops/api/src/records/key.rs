@@ -117,7 +117,8 @@ async fn get_key(
         .decode("the key", &text)?;
 
     let turn = session.api.reads.turn(&session).await?;
-    let (topic, own) = (name.clone(), session.clone());
+    let topic = name.clone();
+    let own = session.clone();
     let preparing = session.work(move |client, session| {
         let partitions = partitions_to_search(client, &topic, query.partition)?;
         let held = unsearched(client, &topic, &partitions)?;
@@ -131,7 +132,8 @@ async fn get_key(
     });
     let (partitions, held, key) = preparing.await?;
     let reading = Box::pin(async move {
-        let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
+        let clients = &own.api.reads.clients;
+        let caller = own.caller.without_port();
         let mut client = clients.take(&caller).await?;
         let found = look_up(&mut client, (&name, &partitions), &key, &query).await;
         let absent = match clients.give_back(&caller, client, found)? {

@@ -259,7 +259,8 @@ fn batches(
     records: &[RecordInput],
     mut codec: Option<SchemaCodec>,
 ) -> Result<Batches, ApiError> {
-    let (now, bytes_max) = (now_ms(), BATCH_BYTES_MAX.min(demands.batch_bytes_max));
+    let now = now_ms();
+    let bytes_max = BATCH_BYTES_MAX.min(demands.batch_bytes_max);
     let (count, mut all) = (topic.partitions.len(), BTreeMap::<_, Vec<Batch>>::new());
     let without_key = TURN.fetch_add(1, Ordering::Relaxed) % count;
     for (place, input) in records.iter().enumerate() {
@@ -387,7 +388,8 @@ async fn send(
     let retry = Retry::within(PATIENCE);
     let sent = loop {
         let reached = reach_leader(client, partition).await;
-        let (began, leader) = (Instant::now(), leadership(client, partition));
+        let began = Instant::now();
+        let leader = leadership(client, partition);
         let unwritten = match reached {
             Err(error) if error.code == "unavailable" => error,
             Err(error) => return Err(error),
@@ -471,7 +473,8 @@ async fn produce(
     let turn = session.api.writes.turn(&session).await?;
     let preparing =
         session.work(move |client, session| prepare(client, session, &name, &new.records));
-    let (batches, own) = (preparing.await?, session.clone());
+    let batches = preparing.await?;
+    let own = session.clone();
     let sending = Box::pin(async move {
         let clients = &own.api.writes.clients;
         let caller = own.caller.without_port();

@@ -64,8 +64,10 @@ async fn fill_page(
     scan: &mut Scan,
     (limit, scan_bytes): (usize, usize),
 ) -> Result<(Vec<RecordView>, bool), ApiError> {
-    let (mut consumer, began) = (scan.consumer(client, 0).await?, Instant::now());
-    let (mut items, mut bytes) = (Vec::new(), 0);
+    let mut consumer = scan.consumer(client, 0).await?;
+    let began = Instant::now();
+    let mut items = Vec::new();
+    let mut bytes = 0;
     loop {
         let round = scan.round(&mut consumer, limit - items.len()).await?;
         items.extend(round.records);
@@ -108,16 +110,19 @@ async fn read_records(
         )?;
         Ok((scan.ends(client), scan))
     });
-    let ((ends, mut scan), own) = (beginning.await?, session.clone());
+    let (ends, mut scan) = beginning.await?;
+    let own = session.clone();
     let reading = Box::pin(async move {
-        let (clients, caller) = (&own.api.reads.clients, own.caller.without_port());
+        let clients = &own.api.reads.clients;
+        let caller = own.caller.without_port();
         let mut client = clients.take(&caller).await?;
         let filled = fill_page(&mut client, &mut scan, (limit, scan_bytes)).await;
         let (items, seems_at_end) = clients.give_back(&caller, client, filled)?;
         let (ends, held_back) = ends.unzip();
         // The fetch of a new leader may end before records that were acknowledged.
         let left = ends.map(|ends| scan.offsets_before(&ends));
-        let (cursor, is_at_end) = (scan.cursor.text(), seems_at_end && left == Some(0));
+        let cursor = scan.cursor.text();
+        let is_at_end = seems_at_end && left == Some(0);
         if !is_at_end && scan.scanned_records == 0 {
             let gaps = scan.blocked(&own).await;
             if let Some(gap) = gaps.first().filter(|_| bound.partial != Some(true)) {

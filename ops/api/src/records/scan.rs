@@ -159,7 +159,8 @@ impl Cursor {
             ))
         };
         let mut parts = text.splitn(3, '_');
-        let (tag, pairs) = (parts.next()?, parts.next()?);
+        let tag = parts.next()?;
+        let pairs = parts.next()?;
         Some(Cursor {
             from_ms: parts.next().map(str::parse).transpose().ok()?,
             tag: u32::from_str_radix(tag, 16).ok()?,
@@ -259,14 +260,16 @@ impl Scan {
         let cursor = cursor.transpose()?;
         let from = query.from.as_deref().map_or(Ok(by_default), start)?;
         let from_ms = cursor.as_ref().map_or(from.time_ms(), |it| it.from_ms);
-        let (filter, from) = (query.filter(from_ms)?, from_ms.map_or(from, Position::Time));
+        let filter = query.filter(from_ms)?;
+        let from = from_ms.map_or(from, Position::Time);
         let mut partitions = query.partitions(&topic)?;
         let (skipped, mut missing) = if is_partial {
             unavailable(client, &partitions)?
         } else {
             Default::default()
         };
-        let (mut offsets, mut deletions) = (BTreeMap::new(), Vec::new());
+        let mut offsets = BTreeMap::new();
+        let mut deletions = Vec::new();
         if let Some(cursor) = &cursor {
             cursor.check(&topic)?;
             // A partition that the pages before have skipped begins at `from`.
@@ -424,9 +427,11 @@ impl Scan {
     ) -> Result<Round, ApiError> {
         // By partition: the matches, and the offset of the first one that found no room.
         let mut held: BTreeMap<i32, VecDeque<RecordView>> = BTreeMap::new();
-        let (mut cuts, mut bytes) = (BTreeMap::new(), 0);
+        let mut cuts = BTreeMap::new();
+        let mut bytes = 0;
         let mut collect = |partition: &TopicPartition, _: &BatchView<'_>, record: &Record<'_>| {
-            let (index, size) = (partition.index, size(record));
+            let index = partition.index;
+            let size = size(record);
             if cuts.contains_key(&index) {
                 return;
             }
@@ -444,10 +449,8 @@ impl Scan {
             }
             let json = decoded.iter().flatten().flat_map(|part| &part.json);
             bytes += size + json.map(String::len).sum::<usize>();
-            let (place, parts) = (
-                (index, record.offset.0, record.timestamp),
-                [record.key, record.value],
-            );
+            let place = (index, record.offset.0, record.timestamp);
+            let parts = [record.key, record.value];
             let mut view = RecordView::new(place, parts, record.headers.iter(), self.encoding);
             [view.key_decoded, view.value_decoded] = decoded;
             if let Some(bytes_max) = self.cut_bytes {

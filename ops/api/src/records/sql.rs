@@ -183,7 +183,8 @@ async fn select_rows(
         0,
         TIMEOUT_MS_MAX,
     )?;
-    let (delivery, timeout) = (Delivery::AtOnce(limit), Duration::from_millis(timeout_ms));
+    let delivery = Delivery::AtOnce(limit);
+    let timeout = Duration::from_millis(timeout_ms);
     let mut selection = Selection::start(session, params.sql, delivery, timeout).await?;
     let length = match selection.rows.next_part().await {
         Ok(head) => head.bytes.to_string(),

@@ -90,8 +90,10 @@ impl Tail {
 
     async fn follow(mut self) -> Result<(), ApiError> {
         let connect = || self.session.api.reads.clients.connect(&self.session.caller);
-        let (mut reader, mut checker) = (connect().await?, connect().await?);
-        let (began, mut bookmarks) = (Instant::now(), Vec::new());
+        let mut reader = connect().await?;
+        let mut checker = connect().await?;
+        let began = Instant::now();
+        let mut bookmarks = Vec::new();
         loop {
             let topic = self.check(&mut checker).await?;
             self.scan.widen(&topic);
@@ -148,7 +150,8 @@ async fn tail_records(
     }
     let turn = session.stream_turn()?;
     let last_id = headers.get("last-event-id").and_then(|id| id.to_str().ok());
-    let (cursor, topic) = (last_id.map(str::to_owned).or(own.cursor), name.clone());
+    let cursor = last_id.map(str::to_owned).or(own.cursor);
+    let topic = name.clone();
     let beginning = session.work(move |client, session| {
         let cursor = cursor.as_deref();
         Scan::new(

@@ -168,7 +168,8 @@ impl History {
             (name.clone(), rates)
         });
         self.topics = topics.inserted();
-        let (mut produce_times, mut faster) = (Vec::new(), 0.0);
+        let mut produce_times = Vec::new();
+        let mut faster = 0.0;
         for (place, (ms, count)) in sample.produce_times.iter().enumerate() {
             let new = count - before.produce_times.get(place).map_or(0.0, |it| it.1);
             produce_times.extend((new > faster).then(|| (*ms, rate(new, faster))));
@@ -338,7 +339,8 @@ mod tests {
 
     #[test]
     fn nodes_with_other_clocks_and_steps_add_up() {
-        let (mut one, mut other) = (History::default(), History::default());
+        let mut one = History::default();
+        let mut other = History::default();
         one.add(0, sample(0.0, [0.0, 0.0]));
         one.add(6_000, sample(600.0, [300.0, 0.0]));
         other.add(50_000, sample(5.0, [0.0, 0.0]));
@@ -356,10 +358,8 @@ mod tests {
             (100_000, 120.0, Some(2.0), Some("7.92".to_owned()), 14.0),
         ];
         assert_eq!(found.collect::<Vec<_>>(), expected);
-        let (memory, answers) = (
-            PlotMemory::default(),
-            [(0, loads[0].clone()), (1, loads[1].clone())],
-        );
+        let memory = PlotMemory::default();
+        let answers = [(0, loads[0].clone()), (1, loads[1].clone())];
         let [both, after_a_death] = [2, 1].map(|alive| {
             let loads = with_the_past(&answers[..alive], &memory, 101_500);
             points(&loads.iter().collect::<Vec<_>>(), 101_500, 0)

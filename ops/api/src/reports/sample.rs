@@ -100,7 +100,8 @@ fn series(rest: &str) -> Option<(Labels<'_>, f64)> {
     let (mut rest, value) = rest.rsplit_once("} ")?;
     let mut labels = Labels::new();
     while let Some((name, quoted)) = rest.split_once("=\"") {
-        let (mut letters, mut text) = (quoted.chars(), String::new());
+        let mut letters = quoted.chars();
+        let mut text = String::new();
         while let Some(letter) = letters.next().filter(|letter| *letter != '"') {
             text.push(match letter {
                 '\\' => letters.next().map(|it| if it == 'n' { '\n' } else { it })?,

@@ -33,7 +33,8 @@ struct ClientQuery {
 async fn list_clients(session: Session, Params(query): Params<ClientQuery>) -> Response {
     let work = move |client: &mut Client, _: &Session| {
         let limit = checked_limit(query.limit)?.try_into().unwrap_or(u16::MAX);
-        let (search, id) = (query.search.unwrap_or_default(), query.instance_id);
+        let search = query.search.unwrap_or_default();
+        let id = query.instance_id;
         // The result names its gaps.
         let (reports, _) =
             client_metrics::slowest(client, &search, id.as_deref(), limit)?.partial();

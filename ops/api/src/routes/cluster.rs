@@ -103,7 +103,8 @@ struct Cluster {
 #[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
 async fn get_cluster(session: Session) -> Response {
     let work = |client: &mut Client, _: &Session| {
-        let (nodes, this_node) = (Node::all(client)?, rights::this_node(client)?);
+        let nodes = Node::all(client)?;
+        let this_node = rights::this_node(client)?;
         let controller = nodes::controller(&nodes);
         let own = Node::among(&nodes, this_node).ok();
         Ok(Cluster {
@@ -358,7 +359,8 @@ struct RebalanceStop {
 #[utoipa::path(delete, path = "/cluster/rebalance", tag = "cluster", responses((status = 200, body = RebalanceStop)))]
 async fn stop_rebalance(session: Session) -> Response {
     let work = |client: &mut Client, session: &Session| {
-        let (jobs, dry_run) = (&session.api.jobs, session.dry_run);
+        let jobs = &session.api.jobs;
+        let dry_run = session.dry_run;
         let was_running = jobs.state(&JobName::Rebalance).running;
         Right::ADMIN.require(client)?;
         if !dry_run {

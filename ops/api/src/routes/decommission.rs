@@ -114,7 +114,8 @@ async fn start_decommission(session: Session, Names(number): Names<i32>) -> Resp
         check_sees(client, moves.iter().map(|one| &*one.topic))?;
         if !session.dry_run {
             plan.begin(client)?;
-            let (jobs, name) = (&session.api.jobs, JobName::Decommission(number));
+            let jobs = &session.api.jobs;
+            let name = JobName::Decommission(number);
             jobs.start(session, name, move |client, watcher| {
                 plan.finish(client, watcher)
             })?;

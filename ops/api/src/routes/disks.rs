@@ -105,7 +105,8 @@ async fn drain_disk(
         let dry_run = session.dry_run;
         if !dry_run {
             disk.set_cordoned(client, true)?;
-            let (jobs, name) = (&session.api.jobs, JobName::Drain(node, directory.clone()));
+            let jobs = &session.api.jobs;
+            let name = JobName::Drain(node, directory.clone());
             jobs.start(session, name, move |client, watcher| {
                 disk.drain(client, watcher)
             })?;
@@ -132,7 +133,8 @@ async fn uncordon_disk(
         Right::ADMIN.require(client)?;
         Right::on_cluster(AclOperation::AlterConfigs).require(client)?;
         let disk = ChosenDisk::find(client, node, &named.directory)?;
-        let (dry_run, directory) = (session.dry_run, disk.disk().path.clone());
+        let dry_run = session.dry_run;
+        let directory = disk.disk().path.clone();
         if !dry_run {
             session
                 .api

@@ -119,7 +119,8 @@ async fn list_groups(
             topic,
         };
         let (listed, unlisted) = wholeness.gather(client, |client| filter.list(client))?;
-        let (by_lag, descends) = (sort == Some(GroupSort::Lag), order == Some(SortOrder::Desc));
+        let by_lag = sort == Some(GroupSort::Lag);
+        let descends = order == Some(SortOrder::Desc);
         let ids: Vec<String> = listed.into_iter().map(|group| group.id).collect();
         let page = paging.in_order(ids.clone(), String::clone, descends)?;
         let measured = if by_lag { &ids } else { &page.items };

@@ -174,7 +174,8 @@ struct CoreLoad {
 async fn get_load(session: Session, Params(query): Params<LoadQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_cluster(AclOperation::Describe).require(client)?;
-        let (now_ms, since_ms) = (now_ms(), query.since_ms.unwrap_or(0));
+        let now_ms = now_ms();
+        let since_ms = query.since_ms.unwrap_or(0);
         let last_ms = now_ms.saturating_sub(since_ms).min(KEPT_MS) + STEP_MS;
         let question = if knows_lag_gaps(session)? {
             Question::MarkedLoad { last_ms }
@@ -251,7 +252,8 @@ async fn list_core_partitions(
                 .partial()
                 .0
         };
-        let (began, first) = (Instant::now(), ends());
+        let began = Instant::now();
+        let first = ends();
         std::thread::sleep(MEASURE_FOR.saturating_sub(began.elapsed()));
         let seconds = began.elapsed().as_secs_f64();
         let second = ends();
@@ -354,12 +356,10 @@ async fn get_lag_history(session: Session, Names(group): Names<String>) -> Respo
                 ..LagHistory::default()
             });
         }
-        let (now_ms, question) = (
-            now_ms(),
-            Question::Lag {
-                group: group.clone(),
-            },
-        );
+        let now_ms = now_ms();
+        let question = Question::Lag {
+            group: group.clone(),
+        };
         // The coordinator may have been on several nodes.
         let answers = ask_all::<Vec<(u64, f64)>>(session, &question)?;
         let timed = |(age_ms, lag)| (now_ms.saturating_sub(age_ms), lag);

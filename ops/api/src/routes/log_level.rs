@@ -71,11 +71,9 @@ impl LevelState {
 }
 
 fn change(api: &Arc<Api>, level: String, duration: Duration) -> Result<(), ApiError> {
-    let (mut temporary, until, api) = (
-        lock(&api.log.temporary),
-        Instant::now() + duration,
-        Arc::clone(api),
-    );
+    let mut temporary = lock(&api.log.temporary);
+    let until = Instant::now() + duration;
+    let api = Arc::clone(api);
     set_level(&level).map_err(|error| ApiError::bad_request(error.to_string()))?;
     let timer = tokio::spawn(async move {
         tokio::time::sleep(duration).await;
@@ -137,7 +135,8 @@ async fn set_log_level(session: Session, Body(new): Body<NewLevel>) -> Response 
     let work = move |client: &mut Client, session: &Session| {
         let right = Right::on_cluster(AclOperation::AlterConfigs);
         right.require(client)?;
-        let (level, duration_ms) = (new.level, new.duration_ms.unwrap_or(DURATION_MS_DEFAULT));
+        let level = new.level;
+        let duration_ms = new.duration_ms.unwrap_or(DURATION_MS_DEFAULT);
         if level.len() > LEVEL_BYTES_MAX || !(1..=DURATION_MS_MAX).contains(&duration_ms) {
             return Err(ApiError::bad_request(
                 "a level has 1,024 bytes at most, and holds from 1 ms to a day",

@@ -494,7 +494,8 @@ struct Unfrozen {
 async fn unfreeze_topics(session: Session, Body(chosen): Body<Unfreeze>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let (dry_run, mut topics) = (session.dry_run, Vec::new());
+        let dry_run = session.dry_run;
+        let mut topics = Vec::new();
         mirror::unfreeze(client, &chosen.topics, dry_run, |topic| {
             topics.push(topic.to_owned());
         })?;

@@ -100,7 +100,8 @@ type Survey = (Vec<Node>, Client, Option<Vec<Topic>>);
 
 /// It needs the caller's right to describe the cluster.
 fn survey(client: &mut Client, session: &Session) -> Result<Survey, ApiError> {
-    let (nodes, mut all) = (Node::all(client)?, session.seeing_all()?);
+    let nodes = Node::all(client)?;
+    let mut all = session.seeing_all()?;
     let topics = known_topics(&mut all, &nodes)?;
     Ok((nodes, all, topics))
 }

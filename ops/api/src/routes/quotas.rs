@@ -94,7 +94,8 @@ async fn alter_client_quotas(
     Body(patch): Body<QuotasPatch>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let (entity, dry_run) = (holder.entity(client)?, session.dry_run);
+        let entity = holder.entity(client)?;
+        let dry_run = session.dry_run;
         let changes: Vec<_> = patch
             .quotas
             .iter()
@@ -113,7 +114,8 @@ async fn alter_client_quotas(
 #[utoipa::path(delete, path = "/client-quotas", tag = "quotas", params(HolderQuery), responses((status = 200, body = ChangedQuotas)))]
 async fn delete_client_quotas(session: Session, Params(holder): Params<HolderQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let (entity, dry_run) = (holder.entity(client)?, session.dry_run);
+        let entity = holder.entity(client)?;
+        let dry_run = session.dry_run;
         quotas::delete(client, &entity, dry_run)?;
         Ok(ChangedQuotas {
             dry_run,

@@ -251,7 +251,8 @@ async fn get_topic(
         let counts = names
             .iter()
             .map(|one| ranges.get(one).map(|it| it.end.0 - it.start.0));
-        let (mut settings, mut wanted) = (None, None);
+        let mut settings = None;
+        let mut wanted = None;
         if !session.sees_only_status
             && Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)?
         {
@@ -425,7 +426,8 @@ async fn alter_topic(
         };
         edit.begin(client, &name, session.dry_run)?;
         if let Some(factor) = resized.filter(|_| !session.dry_run) {
-            let (job, name) = (JobName::Resize(name.clone()), name.clone());
+            let job = JobName::Resize(name.clone());
+            let name = name.clone();
             let jobs = &session.api.jobs;
             jobs.start(session, job, move |client, watcher| {
                 resize::change(client, &name, factor, watcher)

@@ -54,10 +54,8 @@ impl Survey {
         client: &mut Client,
         search: &CutSearch<'_>,
     ) -> Result<bool, ClientError> {
-        let (mut topics, known) = (
-            client.retrying(Client::list_topics)?,
-            self.contents.topics_by_name(),
-        );
+        let mut topics = client.retrying(Client::list_topics)?;
+        let known = self.contents.topics_by_name();
         topics.retain(|topic| {
             let name = &*topic.name;
             topic.partitions.len() > known.get(name).map_or(0, |one| one.partitions.len())

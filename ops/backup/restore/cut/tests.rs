@@ -6,7 +6,8 @@ use crate::dice::Dice;
 
 /// The offset and the timestamp of each record.
 fn records(batches: &[u8]) -> Vec<(i64, i64)> {
-    let (mut all, mut scratch) = (Vec::new(), Vec::new());
+    let mut all = Vec::new();
+    let mut scratch = Vec::new();
     for batch in Batches::new(batches) {
         let batch = batch.unwrap();
         batch.verify().unwrap();
@@ -24,7 +25,8 @@ fn records(batches: &[u8]) -> Vec<(i64, i64)> {
 
 /// Batches with gaps between them, and timestamps that mostly rise.
 fn random_log(dice: &mut Dice) -> Vec<u8> {
-    let (mut log, mut offset) = (Vec::new(), 0);
+    let mut log = Vec::new();
+    let mut offset = 0;
     for _ in 0..=dice.below(5) {
         let mut builder = BatchBuilder::new(Codec::ALL[dice.below(5)]);
         offset += dice.between(0, 2);
@@ -47,14 +49,16 @@ fn a_cut_keeps_exactly_the_records_before_the_first_late_one() {
     for seed in 0..300 {
         let mut dice = Dice(seed);
         let log = random_log(&mut dice);
-        let (log_start, until_ms) = (dice.between(0, 3), dice.between(0, 200));
+        let log_start = dice.between(0, 3);
+        let until_ms = dice.between(0, 200);
         let visible = |batches: &[u8]| {
             records(batches)
                 .into_iter()
                 .filter(|one| one.0 >= log_start)
         };
         let expected: Vec<_> = visible(&log).take_while(|one| one.1 <= until_ms).collect();
-        let (mut search, backup_ms) = (EndSearch::default(), i64::MAX);
+        let mut search = EndSearch::default();
+        let backup_ms = i64::MAX;
         search
             .read(
                 &log,
@@ -102,7 +106,8 @@ fn a_timestamp_after_the_backup_ends_no_log_that_goes_on_in_time() {
                 ..NewRecord::default()
             });
         }
-        let (log, mut search) = (builder.build(), EndSearch::default());
+        let log = builder.build();
+        let mut search = EndSearch::default();
         search.read(&log, 0, limit).unwrap();
         let early = early_records(&log, search.end.unwrap_or(i64::MAX), limit.until_ms).unwrap();
         assert_eq!(

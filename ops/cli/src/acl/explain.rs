@@ -99,16 +99,16 @@ impl Explain {
 
     /// Returns whether everything is allowed.
     pub(super) fn run(&self) -> Result<bool, CliError> {
-        let (questions, user) = (
-            self.questions().map_err(CliError::Refused)?,
-            bare(&self.user),
-        );
+        let questions = self.questions().map_err(CliError::Refused)?;
+        let user = bare(&self.user);
         let client = &mut connect(&self.bootstrap)?;
         let rights = UserRights::of(&mut Directory::open(client)?, &self.user, self.host)?;
         if !rights.knows_super_users() {
             eprintln!("the super users can't be read, so only ACLs are explained");
         }
-        let (mut text, mut objects, mut allows_all) = (String::new(), Vec::new(), true);
+        let mut text = String::new();
+        let mut objects = Vec::new();
+        let mut allows_all = true;
         for (operation, (kind, name)) in questions {
             let ruling = rights.explain(client, operation, (kind, name))?;
             let is_allowed = ruling.allows();
@@ -128,11 +128,9 @@ impl Explain {
                 }
                 Ruling::NoAcl => "no ACL allows it".to_owned(),
             };
-            let (verdict, operation, kind) = (
-                if is_allowed { "may" } else { "may not" },
-                operation.as_str(),
-                kind.as_str(),
-            );
+            let verdict = if is_allowed { "may" } else { "may not" };
+            let operation = operation.as_str();
+            let kind = kind.as_str();
             let _ = writeln!(
                 text,
                 "{user:?} from {} {verdict} {operation} {kind} {name:?}\n  {words}",

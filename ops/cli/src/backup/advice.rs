@@ -93,7 +93,8 @@ fn for_undecided(parts: &[Part]) -> String {
         let all = parts.iter().map(|part| format!("{flag} {}", part.name()));
         all.collect::<Vec<_>>().join(" ")
     };
-    let (skip, bring) = (flags("--skip"), flags("--bring"));
+    let skip = flags("--skip");
+    let bring = flags("--bring");
     format!("; leave them out with {skip}, or add them with {bring}, or name topics with --topic")
 }
 

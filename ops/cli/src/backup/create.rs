@@ -65,14 +65,12 @@ fn pattern(text: &str) -> Result<TopicPattern, String> {
 
 impl CreateBackup {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (repository, printer) = (
-            open(
-                &self.to,
-                self.instance_credentials,
-                self.key_file.as_deref(),
-            )?,
-            NotePrinter::default(),
-        );
+        let repository = open(
+            &self.to,
+            self.instance_credentials,
+            self.key_file.as_deref(),
+        )?;
+        let printer = NotePrinter::default();
         let request = CreateRequest {
             topics: self.topics.clone(),
             full: self.full,
@@ -113,7 +111,8 @@ impl CreateBackup {
 
     fn show(&self, created: &CreatedBackup, printer: NotePrinter) -> Result<(), CliError> {
         let omissions = printer.omissions.finish();
-        let (summary, warnings) = (&created.summary, printer.warnings.finish());
+        let summary = &created.summary;
+        let warnings = printer.warnings.finish();
         if self.format == Format::Json {
             let mut object = list::json(summary);
             object["warnings"] = warnings.into();

@@ -46,7 +46,8 @@ impl ListBackups {
     }
 
     fn list_backups(&self, repository: &Repository) -> Result<(), CliError> {
-        let (found, lines) = (list(repository)?, WarningLines::default());
+        let found = list(repository)?;
+        let lines = WarningLines::default();
         for error in &found.unreadable {
             lines.add(&error.to_string());
         }

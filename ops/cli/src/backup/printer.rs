@@ -59,10 +59,8 @@ pub(crate) struct WarningLines {
 
 impl WarningLines {
     pub(super) fn add(&self, text: &str) {
-        let (text, mut kept) = (
-            plain(text),
-            self.kept.lock().unwrap_or_else(PoisonError::into_inner),
-        );
+        let text = plain(text);
+        let mut kept = self.kept.lock().unwrap_or_else(PoisonError::into_inner);
         if kept.len() < WARNINGS_MAX {
             eprintln!("warning: {}", as_called(&text));
         }

@@ -114,14 +114,12 @@ impl RestoreBackup {
                 "--as needs exactly one --topic".to_owned(),
             ));
         }
-        let (repository, printer) = (
-            open(
-                &self.from,
-                self.instance_credentials,
-                self.key_file.as_deref(),
-            )?,
-            NotePrinter::default(),
-        );
+        let repository = open(
+            &self.from,
+            self.instance_credentials,
+            self.key_file.as_deref(),
+        )?;
+        let printer = NotePrinter::default();
         let request = RestoreRequest {
             id: self.id.clone(),
             cluster: self.cluster.clone(),
@@ -145,7 +143,8 @@ impl RestoreBackup {
             &printer,
         )
         .map_err(|error| self.explain(error))?;
-        let (warnings, failures) = (printer.warnings.finish(), printer.failures.finish());
+        let warnings = printer.warnings.finish();
+        let failures = printer.failures.finish();
         print(&match self.format {
             Format::Json => format!("{}\n", to_json(&report, &warnings, &failures)),
             Format::Text => to_text(&report, self.dry_run),
@@ -169,7 +168,9 @@ impl RestoreBackup {
         };
         let mut export = "streambus schema export --registry OLD_URL".to_owned();
         if conflict.has_schemas {
-            let (from, id, topic) = (&self.from, &conflict.backup, &conflict.topic);
+            let from = &self.from;
+            let id = &conflict.backup;
+            let topic = &conflict.topic;
             export = format!("streambus backup schemas --from {from} --id {id} --topic {topic}");
             export.extend(self.key_file.iter().flat_map(|it| [" --key-file ", it]));
             export.extend(

@@ -53,7 +53,9 @@ impl VerifyBackups {
             id: self.id.clone(),
             parallel: self.parallel,
         };
-        let (printer, mut objects, mut damaged) = (NotePrinter::default(), Vec::new(), 0);
+        let printer = NotePrinter::default();
+        let mut objects = Vec::new();
+        let mut damaged = 0;
         for verdict in verify(&repository, &request, &printer)? {
             let Verdict {
                 id,

@@ -36,7 +36,8 @@ pub(super) struct Recommission {
 impl Maintenance {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
-        let (number, node) = (self.node, Node::find(&mut client, self.node)?);
+        let number = self.node;
+        let node = Node::find(&mut client, self.node)?;
         set_maintenance(&mut client, &node, true)?;
         await_handover(&mut client, &node)?;
         note_hidden_topics(&mut client);

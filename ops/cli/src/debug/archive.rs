@@ -10,7 +10,8 @@ const BLOCK_BYTES: usize = 512;
 /// The block before a file. The path has at most 100 bytes.
 fn header(path: &str, bytes: usize, modified: u64) -> [u8; BLOCK_BYTES] {
     let mut header = [0; BLOCK_BYTES];
-    let (size, modified) = (format!("{bytes:011o}"), format!("{modified:011o}"));
+    let size = format!("{bytes:011o}");
+    let modified = format!("{modified:011o}");
     // The checksum counts its own field as spaces.
     let fields = [
         (0, path),

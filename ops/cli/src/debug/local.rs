@@ -27,7 +27,8 @@ impl Bundle {
 
     /// What `storage inspect` prints.
     pub(super) fn storage(&self) -> Result<Vec<u8>, String> {
-        let (config, data_dir) = (self.config.as_deref(), self.data_dir.as_deref());
+        let config = self.config.as_deref();
+        let data_dir = self.data_dir.as_deref();
         let mut inspect =
             Command::new(std::env::current_exe().unwrap_or_else(|_| "streambus".into()));
         inspect.args(["storage", "inspect", "--format=json"]);
@@ -88,7 +89,8 @@ fn output_of(command: &mut Command) -> Result<Vec<u8>, String> {
 }
 
 fn end_of(path: &str) -> io::Result<Vec<u8>> {
-    let (mut file, mut end) = (File::open(path)?, Vec::new());
+    let mut file = File::open(path)?;
+    let mut end = Vec::new();
     if let Some(before) = file.metadata()?.len().checked_sub(LOG_BYTES_MAX) {
         file.seek(SeekFrom::Start(before))?;
     }

@@ -35,7 +35,8 @@ impl DescribeGroups {
         if self.groups.is_empty() {
             return Err(CliError::Refused("name the groups to describe".to_owned()));
         }
-        let (mut client, mut missing) = (connect(&self.bootstrap)?, Vec::new());
+        let mut client = connect(&self.bootstrap)?;
+        let mut missing = Vec::new();
         for (place, group) in self.groups.iter().enumerate() {
             let group = Group::find(&mut client, group)?;
             let (progress, gaps) = client

@@ -218,10 +218,8 @@ pub(super) fn source_of(
 
 impl CreateLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (name, (source, security)) = (
-            &self.name,
-            source_of(self.source.as_deref(), self.source_profile.as_deref())?,
-        );
+        let name = &self.name;
+        let (source, security) = source_of(self.source.as_deref(), self.source_profile.as_deref())?;
         let mut settings = LinkSettings::new(source);
         replace(&mut settings.topics, &self.topics);
         replace(&mut settings.exclude, &self.exclude);
@@ -297,7 +295,8 @@ fn tell_assessment(found: &Assessment, topics: usize, bandwidth: Option<u64>) {
 
 /// Waits until the link's first topics exist, and says what the cluster found.
 fn await_start(client: &mut Client, name: &str) -> Result<(), CliError> {
-    let (began, mut link) = (Instant::now(), describe(client, name)?);
+    let began = Instant::now();
+    let mut link = describe(client, name)?;
     while link.state == LinkState::Starting && began.elapsed() < START_WITHIN {
         std::thread::sleep(Duration::from_millis(100));
         link = describe(client, name)?;

@@ -29,14 +29,12 @@ pub(super) fn pause_queries(
         queries => queries.map_err(failed)?,
     };
     for query in queries {
-        let (name, mut used) = (
-            &query.name,
-            query
-                .sources
-                .iter()
-                .map(|(topic, _)| topic)
-                .chain([&query.sink]),
-        );
+        let name = &query.name;
+        let mut used = query
+            .sources
+            .iter()
+            .map(|(topic, _)| topic)
+            .chain([&query.sink]);
         if let Some(topic) = used.find(|topic| topics.get(topic.as_str()) == Some(&true)) {
             let reason = format!(
                 "a failback removes records of topic {topic} that it may have read or written"

@@ -54,7 +54,8 @@ impl ListLinks {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let links = list(&mut connect(&self.bootstrap)?)?;
         let row = |link: &LinkReport| {
-            let (source, topics) = (link.settings.source.clone(), link.topics.len().to_string());
+            let source = link.settings.source.clone();
+            let topics = link.topics.len().to_string();
             vec![
                 link.name.clone(),
                 word(link.state),
@@ -128,7 +129,8 @@ fn text(link: &LinkReport) -> String {
         }
     }
     let rows = link.topics.iter().map(|topic| {
-        let (name, state) = (topic.name.clone(), topic.state.to_owned());
+        let name = topic.name.clone();
+        let state = topic.state.to_owned();
         let reason = plain(topic.reason.as_deref().unwrap_or_default());
         vec![
             name,

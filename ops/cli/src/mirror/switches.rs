@@ -186,7 +186,8 @@ fn duration(text: &str) -> Result<Duration, String> {
 
 /// Waits for a job to end. The cluster goes on with it if this command is stopped.
 fn await_job(client: &mut Client, name: &str, id: i64) -> Result<JobStatus, CliError> {
-    let (mut said, mut heard) = ((Instant::now(), String::new()), (Instant::now(), 0));
+    let mut said = (Instant::now(), String::new());
+    let mut heard = (Instant::now(), 0);
     loop {
         let failure = match job_status(client, name, id) {
             Ok((Some(job), false, _)) if job.state != JobState::Running => {
@@ -319,7 +320,8 @@ fn partitions_of_link(all: &[PartitionSwitch], name: &str) -> String {
 
 impl PromoteLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (client, name) = (&mut connect(&self.bootstrap)?, &self.name);
+        let client = &mut connect(&self.bootstrap)?;
+        let name = &self.name;
         let request = JobRequest {
             kind: JobKind::Promote,
             topics: self.topics.as_deref(),
@@ -390,10 +392,8 @@ impl FailBack {
     }
 
     fn switch(&self, dry_run: bool) -> Result<Preview, CliError> {
-        let (name, (source, security)) = (
-            &self.name,
-            source_of(self.source.as_deref(), self.source_profile.as_deref())?,
-        );
+        let name = &self.name;
+        let (source, security) = source_of(self.source.as_deref(), self.source_profile.as_deref())?;
         let client = &mut connect(&self.bootstrap)?;
         let mut settings = match settings_of(client, name) {
             Ok(settings) if settings.source == source => settings,
@@ -479,7 +479,8 @@ impl FailBack {
 
 impl UnfreezeTopics {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (client, mut is_any) = (&mut connect(&self.bootstrap)?, false);
+        let client = &mut connect(&self.bootstrap)?;
+        let mut is_any = false;
         unfreeze(client, &self.topics, self.dry_run, |topic| {
             is_any = true;
             done(

@@ -156,14 +156,16 @@ schema_verb! {
 impl CreateSchema {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let body = draft(self.file.as_deref(), self.kind, &self.reference)?;
-        let (path, mut client) = (subject_path(&self.subject), self.client()?);
+        let path = subject_path(&self.subject);
+        let mut client = self.client()?;
         let query = format!("?normalize={}", self.normalize);
         let mut answer = client.call("POST", &format!("{path}/versions{query}"), Some(&body))?;
         // Older registries answer with the id alone.
         if answer["version"].is_null() {
             answer = client.call("POST", &format!("{path}{query}"), Some(&body))?;
         }
-        let (version, id) = (&answer["version"], &answer["id"]);
+        let version = &answer["version"];
+        let id = &answer["id"];
         let text = format!(
             "subject {} has version {version} with id {id}\n",
             plain(&self.subject)
@@ -212,7 +214,8 @@ impl CheckSchema {
                 plain(&self.subject)
             );
         }
-        let (is_compatible, reasons) = (answer["is_compatible"] == true, messages(&answer));
+        let is_compatible = answer["is_compatible"] == true;
+        let reasons = messages(&answer);
         let mut text = if is_compatible {
             "compatible\n"
         } else {
@@ -254,17 +257,20 @@ verb! {
 
 impl ValidateMessages {
     pub(super) fn run(&self) -> Result<bool, CliError> {
-        let (file, mut client) = (self.file.as_deref(), self.client()?);
+        let file = self.file.as_deref();
+        let mut client = self.client()?;
         let path = format!(
             "{}/versions/{}/validate",
             subject_path(&self.subject),
             escaped(&self.version)
         );
-        let (mut total, mut faults) = (0, 0);
+        let mut total = 0;
+        let mut faults = 0;
         let mut judge = |member: &str, data: &str| {
             let body = json!({member: data, "messageType": self.message});
             let answer = client.call("POST", &path, Some(&body))?;
-            let (is_valid, reasons) = (answer["is_valid"] == true, messages(&answer));
+            let is_valid = answer["is_valid"] == true;
+            let reasons = messages(&answer);
             (total, faults) = (total + 1, faults + u64::from(!is_valid));
             let text = if is_valid {
                 String::new()

@@ -31,7 +31,8 @@ impl InheritedSetting {
         edit: &SettingEdit<'_>,
         format: Format,
     ) -> Result<(), CliError> {
-        let (path, (written, read)) = (scope_path(self.path, edit.subject), self.members);
+        let path = scope_path(self.path, edit.subject);
+        let (written, read) = self.members;
         match (edit.set, edit.unset) {
             (Some(_), true) => {
                 return Err(CliError::Refused(
@@ -49,10 +50,8 @@ impl InheritedSetting {
         let is_inherited = own.is_none();
         let inherited = || client.call("GET", &format!("{path}?defaultToGlobal=true"), None);
         let answer = own.map_or_else(inherited, Ok)?;
-        let (value, note) = (
-            text_of(&answer, read),
-            if is_inherited { " (inherited)" } else { "" },
-        );
+        let value = text_of(&answer, read);
+        let note = if is_inherited { " (inherited)" } else { "" };
         let object = json!({"subject": edit.subject, written: value, "inherited": is_inherited});
         show(format, &format!("{}{note}\n", plain(value)), &object)
     }

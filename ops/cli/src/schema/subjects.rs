@@ -41,9 +41,11 @@ impl ListSchemas {
             self.deleted,
             subject.is_none()
         );
-        let (mut rows, mut objects) = (Vec::new(), Vec::new());
+        let mut rows = Vec::new();
+        let mut objects = Vec::new();
         each_version(&mut self.client()?, &query, |one| {
-            let (name, is_deleted) = (text_of(&one, "subject"), one["deleted"] == true);
+            let name = text_of(&one, "subject");
+            let is_deleted = one["deleted"] == true;
             if subject.is_none_or(|subject| subject == name) {
                 let kind = one["schemaType"].as_str().unwrap_or("AVRO");
                 let state = if is_deleted { "deleted" } else { "live" };
@@ -145,10 +147,8 @@ verb! {
 
 impl DeleteSchema {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (mut path, mut what) = (
-            subject_path(&self.subject),
-            format!("subject {}", plain(&self.subject)),
-        );
+        let mut path = subject_path(&self.subject);
+        let mut what = format!("subject {}", plain(&self.subject));
         if let Some(version) = self.version {
             (path, what) = (
                 format!("{path}/versions/{version}"),

@@ -27,7 +27,9 @@ verb! {
 
 impl ExportSchemas {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (mut client, mut scopes, mut total) = (self.client()?, BTreeSet::new(), 0);
+        let mut client = self.client()?;
+        let mut scopes = BTreeSet::new();
+        let mut total = 0;
         let line = |object: &Value| show(self.format, &format!("{object}\n"), object);
         let prefix = escaped(self.prefix.as_deref().unwrap_or(":*:"));
         each_version(
@@ -106,7 +108,8 @@ impl Export {
 
     /// The versions, each after those that it refers to.
     fn in_order(&self) -> Vec<(&Place, &Value)> {
-        let (mut ordered, mut seen) = (Vec::new(), BTreeSet::new());
+        let mut ordered = Vec::new();
+        let mut seen = BTreeSet::new();
         let mut stack: Vec<_> = self.versions.iter().rev().map(|one| (one, false)).collect();
         while let Some(((place, version), is_ready)) = stack.pop() {
             if is_ready {
@@ -163,10 +166,8 @@ impl Export {
                 .map_err(|error| failed(place, error))?;
         }
         for line in &self.configs {
-            let (path, mut config) = (
-                scope_path("config", line["subject"].as_str()),
-                line["config"].clone(),
-            );
+            let path = scope_path("config", line["subject"].as_str());
+            let mut config = line["config"].clone();
             if client.find("GET", &path, None)?.as_ref() != Some(&config) {
                 let level = config
                     .as_object_mut()
@@ -205,7 +206,8 @@ fn settle_mode(
 
 impl ImportSchemas {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let (file, mut client) = (self.file.as_deref(), self.client()?);
+        let file = self.file.as_deref();
+        let mut client = self.client()?;
         let export = Export::read(&read_text(file, MANY_BYTES_MAX)?)
             .map_err(|why| unreadable(file, &why))?;
         let subjects: BTreeSet<&str> = export
@@ -234,7 +236,8 @@ impl ImportSchemas {
         for line in &export.modes {
             settle_mode(&mut client, line["subject"].as_str(), &line["mode"])?;
         }
-        let (versions, subjects) = (export.versions.len() as u64, subjects.len() as u64);
+        let versions = export.versions.len() as u64;
+        let subjects = subjects.len() as u64;
         if self.format == Format::Text {
             eprintln!(
                 "imported {} of {}",

@@ -52,12 +52,14 @@ impl RowTable {
             read.unwrap_or_else(|_| vec![("value".to_owned(), plain(row))])
         };
         let rows: Vec<_> = rows.iter().map(cells).collect();
-        let (mut out, mut rest) = (String::new(), &rows[..]);
+        let mut out = String::new();
+        let mut rest = &rows[..];
         while !rest.is_empty() {
             if self.columns.len() > COLUMNS_KEPT_MAX {
                 self.columns.clear();
             }
-            let (before, mut count) = (self.columns.clone(), 0);
+            let before = self.columns.clone();
+            let mut count = 0;
             while count < rest.len() && self.columns.len() <= COLUMNS_KEPT_MAX {
                 self.widen(&rest[count]);
                 count += 1;

@@ -96,7 +96,8 @@ impl SqlCommand {
     fn shell(&self, stop: &AtomicBool) -> Result<(), CliError> {
         connect(&self.bootstrap)?;
         eprintln!("{HELP}");
-        let (mut typed, mut follows) = (String::new(), self.follow);
+        let mut typed = String::new();
+        let mut follows = self.follow;
         let mut editor = Prompt::open()?;
         loop {
             let prompt = if follows { "tail> " } else { "sql> " };
@@ -162,15 +163,19 @@ impl SqlCommand {
             (true, Some(false)) => Extent::StoredAndTail,
             (true, _) => Extent::Tail,
         };
-        let (mut reader, mut asker) = (connect(&self.bootstrap)?, connect(&self.bootstrap)?);
+        let mut reader = connect(&self.bootstrap)?;
+        let mut asker = connect(&self.bootstrap)?;
         let limit = usize::try_from(self.state_limit).unwrap_or(usize::MAX);
         let mut select = Select::new(&mut asker, text, extent, limit)?;
         if follows && !plan.topics().is_empty() {
             let topics = plain(&plan.topics().join(", "));
             eprintln!("following {topics}; Ctrl-C stops");
         }
-        let (mut table, mut printed, mut total) = (RowTable::default(), Ok(true), 0);
-        let (mut quiet_since, mut rejected) = (Some(Instant::now()), 0);
+        let mut table = RowTable::default();
+        let mut printed = Ok(true);
+        let mut total = 0;
+        let mut quiet_since = Some(Instant::now());
+        let mut rejected = 0;
         let ran = select.run(&mut reader, &mut asker, &mut |select, rows| {
             if !rows.is_empty() {
                 printed = output::print(&match self.format {
@@ -196,7 +201,8 @@ impl SqlCommand {
             matches!(printed, Ok(true)) && !stop.load(Ordering::Relaxed)
         });
         warn(&select);
-        let (has_ended, has_reader) = (ran?, printed.map_err(CliError::Output)?);
+        let has_ended = ran?;
+        let has_reader = printed.map_err(CliError::Output)?;
         if !has_ended && has_reader && !follows {
             return Err(CliError::Refused(
                 "stopped before the end; rows are missing".to_owned(),
@@ -222,7 +228,8 @@ impl SqlCommand {
 /// Says what may have made the result wrong.
 fn warn(select: &Select) {
     for one in select.rejections() {
-        let (records, reason) = (count(one.count, "record"), plain(&one.reason));
+        let records = count(one.count, "record");
+        let reason = plain(&one.reason);
         eprintln!(
             "{records} gave no row ({reason}); the first is {}",
             plain(&one.first)

@@ -51,7 +51,8 @@ pub(super) fn list(queries: &[QuerySummary]) -> String {
 }
 
 pub(super) fn description(query: &QueryDescription) -> String {
-    let (summary, mut out) = (&query.summary, String::new());
+    let summary = &query.summary;
+    let mut out = String::new();
     let mut section = |head: &str, text: &str| {
         for (number, line) in text.lines().enumerate() {
             let head = if number == 0 { head } else { "" };
@@ -68,7 +69,8 @@ pub(super) fn description(query: &QueryDescription) -> String {
     let format = query
         .sink_schema
         .map_or_else(|| "as JSON".to_owned(), |id| format!("with schema {id}"));
-    let (sources, sink) = (summary.sources.join(", "), &summary.sink);
+    let sources = summary.sources.join(", ");
+    let sink = &summary.sink;
     let [read, written, rejected] =
         [query.read, query.written, summary.rejected].map(|count| total(summary, count));
     let read_rate = summary.read_per_second;
@@ -80,7 +82,8 @@ pub(super) fn description(query: &QueryDescription) -> String {
     );
     section("rejected", &format!("{rejected} to {}", query.side_topic));
     section("lag", &or_dash(summary.lag));
-    let (used, limit) = (bytes(summary.state_bytes), bytes(query.state_bytes_max));
+    let used = bytes(summary.state_bytes);
+    let limit = bytes(query.state_bytes_max);
     section("memory", &format!("{used}; each task may have {limit}"));
     let row = |task: &TaskDescription| {
         let cells = [

@@ -407,7 +407,8 @@ mod tests {
     #[test]
     fn rates_are_summed_over_nodes_and_sorted() {
         let json = overview(2).to_json();
-        let (core, topic) = (&json["cores"][1], &json["topics"][0]);
+        let core = &json["cores"][1];
+        let topic = &json["topics"][0];
         let found = [
             &core["node"],
             &core["core"],
@@ -424,7 +425,8 @@ mod tests {
 
     #[test]
     fn a_screen_has_all_tables_and_no_escape_of_a_client() {
-        let (overview, rows) = (overview(100), 24);
+        let overview = overview(100);
+        let rows = 24;
         let text = overview.to_text(rows);
         assert!(
             text.lines().count() <= rows && !text.contains('\x1b'),

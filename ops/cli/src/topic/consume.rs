@@ -183,7 +183,8 @@ impl Consume {
             .collect();
         names.sort_unstable();
         names.dedup();
-        let (mut partitions, mut decoders) = (Vec::new(), BTreeMap::new());
+        let mut partitions = Vec::new();
+        let mut decoders = BTreeMap::new();
         for name in names.iter().copied() {
             partitions.extend(chosen_partitions(
                 &topics::find(client, name)?,
@@ -277,7 +278,8 @@ impl Consume {
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<Vec<Gap>, CliError> {
-        let (mut late, mut gaps) = (partitions.to_vec(), Vec::new());
+        let mut late = partitions.to_vec();
+        let mut gaps = Vec::new();
         if !self.is_open_ended() {
             let (starts, absent) = client.with_patience(BRIEF_PATIENCE, |it| {
                 self.bounds(it, range, partitions, &mut printer.ends)

@@ -86,7 +86,8 @@ impl ShareMembership<'_> {
         progress: &Progress,
     ) -> Result<Vec<Gap>, CliError> {
         let stop = stop_flag().map_err(CliError::Signals)?;
-        let (mut active, mut unserved) = (Instant::now(), Instant::now());
+        let mut active = Instant::now();
+        let mut unserved = Instant::now();
         let mut held = HeldRecords {
             places: BTreeSet::new(),
             renewed: active,
@@ -98,7 +99,8 @@ impl ShareMembership<'_> {
                 active = Instant::now();
                 continue;
             }
-            let (own, positions) = (member.partitions(), client.share_positions(self.group)?);
+            let own = member.partitions();
+            let positions = client.share_positions(self.group)?;
             let lag: Option<u64> = own.iter().map(|one| positions.get(one)?.lag).sum();
             let lag = lag.map(|all| all.saturating_sub(held.places.len() as u64));
             match lag.filter(|_| !own.is_empty()) {
@@ -168,7 +170,8 @@ impl ShareMembership<'_> {
         });
         let earlier = printer.printed;
         let polled = member.poll(&mut |one| {
-            let (before, place) = (printer.printed, (one.partition.clone(), one.record.offset));
+            let before = printer.printed;
+            let place = (one.partition.clone(), one.record.offset);
             if held.places.contains(&place) {
                 printer.left = Some(0);
             }

@@ -61,7 +61,8 @@ impl Tally {
         ];
         let invalid = invalid.filter(|_| explained.map(DeliveryError::Refused).contains(&error));
         let said = invalid.map(|why| format!(" ({})", why.replace(char::is_control, " ")));
-        let (partition, said) = (&delivery.partition, said.unwrap_or_default());
+        let partition = &delivery.partition;
+        let said = said.unwrap_or_default();
         self.reason
             .get_or_insert_with(|| format!("{partition}: {error}{said}{remedy}"));
         records

@@ -51,7 +51,8 @@ impl FromArgValue for Layout {
 
 impl Pattern {
     fn parse(text: &str) -> Result<Pattern, String> {
-        let (mut pieces, mut chars) = (Vec::new(), text.chars().peekable());
+        let mut pieces = Vec::new();
+        let mut chars = text.chars().peekable();
         while let Some(first) = chars.next() {
             let second = matches!(first, '%' | '\\').then(|| chars.next());
             pieces.push(match (first, second) {

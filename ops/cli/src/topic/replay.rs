@@ -165,7 +165,8 @@ impl Replay {
         self.check_flags()?;
         let margin = self.margin.map(Age::duration);
         let range = RecordRange::new(&self.from, self.until.as_ref(), margin, self.allow_deleted)?;
-        let (mut reader, mut writer) = (connect(&self.bootstrap)?, self.connect_target()?);
+        let mut reader = connect(&self.bootstrap)?;
+        let mut writer = self.connect_target()?;
         let names = [std::slice::from_ref(&self.name), &self.more].concat();
         let sources = topics::named_or_all(&mut reader, &names)?;
         let is_same = reader.router().cluster_id() == writer.router().cluster_id();
@@ -280,7 +281,8 @@ impl Replay {
         let (address, profile) = self.target_cluster()?;
         let http = self.target_profile.as_deref().map(profile::load_http);
         let http: HttpProfile = http.transpose()?.unwrap_or_default();
-        let (named, flag) = (self.target_registry.clone(), "--target-registry");
+        let named = self.target_registry.clone();
+        let flag = "--target-registry";
         let named = named.or(http.registry);
         RegistryClient::at(named, flag, &address, profile.security, http.authorization)
     }
@@ -316,7 +318,8 @@ impl Replay {
 
     /// Prints what was replayed and how late. Fails if that is not all.
     fn report(&self, outcome: &ReplayOutcome, previewed: u64) -> Result<(), CliError> {
-        let (records, seconds) = (outcome.records, outcome.elapsed.as_secs_f64());
+        let records = outcome.records;
+        let seconds = outcome.elapsed.as_secs_f64();
         let mut object = json!({"records": records, "seconds": seconds});
         let replayed = count(records, "record");
         let mut lines = vec![format!("{replayed} replayed in {seconds:.1} s\n")];

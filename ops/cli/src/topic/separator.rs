@@ -15,7 +15,8 @@ impl Separator {
 impl FromArgValue for Separator {
     /// Replaces `\t`, `\n`, `\r`, `\0`, `\\` and `\x00` to `\x7f`. Any other backslash stays.
     fn from_arg_value(value: &str) -> Result<Self, String> {
-        let (mut text, mut rest) = (String::new(), value);
+        let mut text = String::new();
+        let mut rest = value;
         while let Some((before, after)) = rest.split_once('\\') {
             let (letter, length) = escaped(after).unwrap_or(('\\', 0));
             text.push_str(before);

@@ -51,7 +51,8 @@ impl PushStore {
     /// Returns whether the push is kept.
     pub(super) fn put(&mut self, push: MetricsPush, now: Instant) -> bool {
         let key = (push.caller.principal.name().to_owned(), push.instance_id);
-        let (tenant, figures) = (push.tenant.clone(), OnceCell::new());
+        let tenant = push.tenant.clone();
+        let figures = OnceCell::new();
         let new = KeptPush {
             push,
             at: now,
@@ -149,7 +150,9 @@ impl KeptPush {
     }
 
     fn report(&self, with_metrics: bool, now: Instant) -> ClientReport {
-        let (push, figures, mut metrics) = (&self.push, self.figures(), Vec::new());
+        let push = &self.push;
+        let figures = self.figures();
+        let mut metrics = Vec::new();
         let is_malformed = self.figures.get().is_some_and(Option::is_none);
         let mut problem = is_malformed.then(|| "its push is not valid OTLP".to_owned());
         if with_metrics && let Ok(data) = MetricsData::read(&push.payload) {
@@ -218,7 +221,8 @@ mod tests {
 
     #[test]
     fn the_latest_push_of_each_user_counts_until_the_client_is_silent() {
-        let (mut store, began) = (PushStore::default(), Instant::now());
+        let mut store = PushStore::default();
+        let began = Instant::now();
         let queued = |ms| payload("producer.record.queue.time.avg", &[ms]);
         let later = began + Duration::from_secs(89);
         store.put(push("a", "ann", 1, queued(900.0)), began);
@@ -236,7 +240,8 @@ mod tests {
 
     #[test]
     fn a_tenant_that_fills_the_memory_leaves_the_others_their_share() {
-        let (mut store, now) = (PushStore::default(), Instant::now());
+        let mut store = PushStore::default();
+        let now = Instant::now();
         let large = || vec![0; (1 << 20) - ENTRY_BYTES];
         let kept = (0..100).filter(|id| store.put(push("a", "u", *id, large()), now));
         assert_eq!(kept.count(), 64);

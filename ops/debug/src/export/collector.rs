@@ -129,7 +129,8 @@ fn add_lines(headers: &mut HeaderMap, file: &[u8]) -> Result<(), String> {
 /// Reads a variable such as `a=1,b=x%20y`.
 pub(super) fn pairs(text: &str) -> Vec<(String, String)> {
     let decoded = |text: &str| {
-        let (mut rest, mut bytes) = (text.trim().as_bytes(), Vec::new());
+        let mut rest = text.trim().as_bytes();
+        let mut bytes = Vec::new();
         while let [first, after @ ..] = rest {
             let digit = |at: usize| char::from(*after.get(at)?).to_digit(16);
             let code = (*first == b'%').then(|| u8::try_from(digit(0)? << 4 | digit(1)?).ok());

@@ -61,7 +61,9 @@ impl GrpcSender {
     }
 
     pub(super) fn send(&mut self, message: &[u8]) -> Result<(), String> {
-        let (collector, tls, kept) = (&self.collector, &self.tls, &mut self.connection);
+        let collector = &self.collector;
+        let tls = &self.tls;
+        let kept = &mut self.connection;
         let sending = async {
             // The collector may have closed a kept connection, so a new one gets a second try.
             if let Some(mut connection) = kept.take()

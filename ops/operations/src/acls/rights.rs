@@ -106,7 +106,8 @@ impl UserRights {
         let by_acls = |operation, resource| {
             deciding(&self.acls, who, operation, resource).map_or(Ruling::NoAcl, Ruling::Acl)
         };
-        let (mut usual, (kind, name)) = (by_acls(operation, resource), resource);
+        let mut usual = by_acls(operation, resource);
+        let (kind, name) = resource;
         let is_open = |(kind, name)| {
             self.is_open
                 && kind != ResourceType::Subject

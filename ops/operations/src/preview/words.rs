@@ -39,7 +39,8 @@ pub(super) fn time(mut ms: u64) -> String {
 
 /// The plain number of a setting with its unit. `None` for any other value.
 pub(super) fn value(name: &str, plain: &str) -> Option<String> {
-    let (unit, number) = (Unit::of(name)?, plain.trim().parse::<i64>().ok()?);
+    let unit = Unit::of(name)?;
+    let number = plain.trim().parse::<i64>().ok()?;
     if number == i64::MAX || (number == -1 && name.contains("retention")) {
         return Some("unlimited".to_owned());
     }

@@ -97,7 +97,8 @@ impl Deletion {
 
 impl fmt::Display for Deletion {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (partition, last) = (&self.partition, self.log_start.0 - 1);
+        let partition = &self.partition;
+        let last = self.log_start.0 - 1;
         match self.first {
             Some(first) => write!(out, "offsets {first} to {last} of {partition} are deleted"),
             None => write!(
@@ -118,7 +119,8 @@ fn reaches_back(
 ) -> Result<bool> {
     let offsets = log.start..log.end.min(Offset(start.0 + 1));
     let cursor = RangeCursor::new(partition.clone(), offsets, Isolation::ReadUncommitted);
-    let (mut earlier, mut first_ms) = (Vec::new(), from_ms);
+    let mut earlier = Vec::new();
+    let mut first_ms = from_ms;
     let read = client.read_range(cursor, |_, record| match record.timestamp {
         ..0 => {}
         time if time < from_ms => earlier.push(time),

@@ -58,7 +58,8 @@ impl TimeHeader {
     }
 
     pub(super) fn time_ns(&self, partition: &TopicPartition, record: &Record<'_>) -> Result<i64> {
-        let (name, offset) = (&self.name, record.offset);
+        let name = &self.name;
+        let offset = record.offset;
         let named = record.headers.iter().filter(|it| it.key == name.as_bytes());
         let Some(time) = named.last().and_then(|it| number(it.value?)) else {
             return Err(ErrorKind::Invalid.because(format!(

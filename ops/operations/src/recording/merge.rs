@@ -144,9 +144,11 @@ mod tests {
         // The times tie, go back and are missing, and some sources are empty.
         for seed in 0..500 {
             let mut roll = dice(seed);
-            let (mut unread, mut sorted) = (Vec::new(), Vec::new());
+            let mut unread = Vec::new();
+            let mut sorted = Vec::new();
             for source in 0..=roll(6) {
-                let (mut records, mut times) = (VecDeque::new(), Vec::new());
+                let mut records = VecDeque::new();
+                let mut times = Vec::new();
                 for offset in 0..i64::try_from(roll(3) * roll(30)).unwrap() {
                     let time = offset + i64::try_from(roll(9)).unwrap();
                     let time_ns = (roll(8) > 0).then_some(time);
@@ -167,7 +169,8 @@ mod tests {
             }
             sorted.sort_unstable();
             let held_max = 2 * BYTES_MAX + (unread.len() + 1) * RECORD_BYTES_MAX;
-            let (mut merge, mut merged) = (Merge::new(unread.len(), BYTES_MAX), Vec::new());
+            let mut merge = Merge::new(unread.len(), BYTES_MAX);
+            let mut merged = Vec::new();
             while !unread.is_empty() {
                 let is_open = |(source, _): &(usize, _)| merge.runs_low(*source);
                 assert!(unread.iter().any(is_open), "seed {seed} is stuck");

@@ -51,8 +51,8 @@ impl Survey {
                 let Some(&at) = positions.get(&replica.partition) else {
                     continue;
                 };
-                let (surveyed, planned) =
-                    (&mut self.partitions[at], &mut self.layout.partitions[at]);
+                let surveyed = &mut self.partitions[at];
+                let planned = &mut self.layout.partitions[at];
                 surveyed.disks.push((node, nth));
                 surveyed.changes_lane |= replica.moves_to.is_some();
                 surveyed.is_moving |= surveyed.changes_lane;
@@ -64,7 +64,8 @@ impl Survey {
                     room_bytes += if site.disk == nth { replica.bytes } else { 0 };
                 }
             }
-            let (first, known) = (self.nodes[node].ids.start.0, &mut self.layout.nodes[node]);
+            let first = self.nodes[node].ids.start.0;
+            let known = &mut self.layout.nodes[node];
             let cores = disk
                 .brokers
                 .iter()

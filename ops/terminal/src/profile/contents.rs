@@ -52,7 +52,8 @@ impl ProfileContents {
             Ok::<_, ProfileFault>(found.map(|pem| String::from_utf8_lossy(&pem.bytes).into_owned()))
         };
         let mechanism = file.mechanism()?;
-        let (mut keytab_base64, mut service_name) = (None, None);
+        let mut keytab_base64 = None;
+        let mut service_name = None;
         let (user, password) = match mechanism {
             None => (None, None),
             Some(Gssapi) => {

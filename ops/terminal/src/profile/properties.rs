@@ -275,10 +275,8 @@ mod tests {
         };
         let section = "KafkaClient { M required username=f password=g; };";
         let options = format!("-Xmx1g {JAAS_FLAG}{}", write("jaas", section));
-        let (secrets, class) = (
-            write("secrets", "a=hush\n"),
-            "org.apache.kafka.common.config.provider",
-        );
+        let secrets = write("secrets", "a=hush\n");
+        let class = "org.apache.kafka.common.config.provider";
         let provider =
             format!("config.providers=f,v\nconfig.providers.f.class={class}.FileConfigProvider");
         let jaas = |password: &str| {

@@ -13,7 +13,8 @@ const PACKAGE: &str = "org.apache.kafka.common.config.provider.";
 /// `config.providers` does not list the provider.
 pub(super) fn resolved(value: &str, given: &BTreeMap<String, String>) -> Result<String, String> {
     let names = list_items(given.get("config.providers").map_or("", String::as_str));
-    let (mut done, mut rest) = (String::new(), value);
+    let mut done = String::new();
+    let mut rest = value;
     while let Some((before, after)) = rest.split_once("${")
         && let Some((inside, after)) = after.split_once('}')
     {

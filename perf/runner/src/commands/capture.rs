@@ -135,7 +135,8 @@ impl CaptureVerb {
         for note in &recording.notes {
             eprintln!("note: {note}");
         }
-        let (records, seconds) = (count(records, "record"), length_ns as f64 / 1e9);
+        let records = count(records, "record");
+        let seconds = length_ns as f64 / 1e9;
         eprintln!("captured {records} over {seconds:.1} s");
         Ok(Delivery::default())
     }
@@ -173,9 +174,13 @@ impl CaptureVerb {
         let mut out = BufWriter::new(stdout().lock());
         let mut put = |text: &str| output(out.write_all(text.as_bytes()));
         put(&shape::opening(recording.ranges.len()))?;
-        let (hasher, mut pace) = (RandomState::new(), Pace::new(1.0, self.gap_max));
-        let (mut keys, mut codecs) = (KeyNumbers::default(), CodecBytes::default());
-        let (mut records, mut last_ns, mut failure) = (0, 0, None);
+        let hasher = RandomState::new();
+        let mut pace = Pace::new(1.0, self.gap_max);
+        let mut keys = KeyNumbers::default();
+        let mut codecs = CodecBytes::default();
+        let mut records = 0;
+        let mut last_ns = 0;
+        let mut failure = None;
         let refused = |why: &str| Err(PerfError::Failed(why.to_owned()));
         recording.read(
             client,

@@ -367,7 +367,8 @@ impl SharedFlags {
         scenarios: &[Scenario],
         lines: Option<&Arc<Lines>>,
     ) -> Result<Vec<Plan>, PerfError> {
-        let (points, mut plans) = (self.points()?, Vec::new());
+        let points = self.points()?;
+        let mut plans = Vec::new();
         let fills = |plan: &Plan| {
             plan.background
                 .iter()
@@ -412,7 +413,8 @@ impl SharedFlags {
 
     fn change_load(&self, workload: &mut Workload) {
         self.change_topic(workload);
-        let (records, produce) = (&mut workload.records, &mut workload.produce);
+        let records = &mut workload.records;
+        let produce = &mut workload.produce;
         set(&mut workload.topic.partitions, self.partitions);
         set(
             &mut records.bytes_min,
@@ -486,7 +488,8 @@ impl SharedFlags {
     }
 
     fn window(&self, workload: &Workload, scenario: Scenario) -> Window {
-        let (stress, is_sustained) = (scenario.stress, scenario.headline == SUSTAINED);
+        let stress = scenario.stress;
+        let is_sustained = scenario.headline == SUSTAINED;
         let has_backlog = workload.topic.fill_bytes > 0 && workload.consume.readers > 0;
         let ends_itself = has_backlog && !workload.rereads()
             || matches!(

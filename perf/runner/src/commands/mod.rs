@@ -115,7 +115,9 @@ impl ListVerb {
     fn run(&self) -> Delivery {
         let row = |one: &Scenario| [one.name, one.about].map(str::to_owned).to_vec();
         let object = |one: &Scenario| {
-            let (name, about, headline) = (one.name, one.about, one.headline);
+            let name = one.name;
+            let about = one.about;
+            let headline = one.headline;
             json!({"name": name, "about": about, "headline": headline, "workload": one.workload()})
         };
         let text = match self.format {

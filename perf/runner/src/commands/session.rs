@@ -133,7 +133,8 @@ impl Side {
     pub(super) fn obstacle(&self, plan: &Plan) -> Option<&'static str> {
         let is_ours =
             matches!(&self.target, Target::Start(one) if one.product == Product::StreamBus);
-        let (workload, stress) = (&plan.workload, plan.scenario.stress);
+        let workload = &plan.workload;
+        let stress = plan.scenario.stress;
         let only_produces = stress.is_none()
             && workload.consume.readers == 0
             && workload.produce.transaction_records.is_none();
@@ -330,7 +331,8 @@ impl Session {
         sides: &[Side],
         mut measure: impl FnMut(&Runner, &mut [Subject], &Plan, &mut Report) -> Result<(), PerfError>,
     ) -> Result<(), PerfError> {
-        let (mut plans, mut kept) = (self.plans.clone(), None::<Vec<Subject>>);
+        let mut plans = self.plans.clone();
+        let mut kept = None::<Vec<Subject>>;
         let is_usual = sides.len() > 1 || matches!(sides[0].target, Target::Start(_));
         for plan in &mut plans {
             let is_steady = plan.scenario.fault().is_some_and(Fault::is_steady);

@@ -53,7 +53,8 @@ impl JavaClient {
         let start = || -> std::io::Result<JavaClient> {
             // The JVM has compiled its source when it prints its address.
             let home = tempfile::tempdir()?;
-            let (source, log) = (home.path().join("JavaAgent.java"), home.path().join("log"));
+            let source = home.path().join("JavaAgent.java");
+            let log = home.path().join("log");
             fs::write(&source, SOURCE)?;
             let mut java = Command::new("java");
             java.arg("-cp").arg(jars.join("*")).arg(source);

@@ -68,7 +68,8 @@ pub(super) fn node(
     let voters: Vec<_> = voters
         .map(|(id, one)| format!("{id}@{}", one.peers()))
         .collect();
-    let (replicas, in_sync) = (places.len().min(3), places.len().min(2));
+    let replicas = places.len().min(3);
+    let in_sync = places.len().min(2);
     let (listener, relayed) = own.relay.map_or_else(Default::default, |relay| {
         let names = "PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT,REPLICAS:PLAINTEXT";
         let settings = format!(

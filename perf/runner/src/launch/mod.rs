@@ -95,7 +95,8 @@ impl Node {
         let both = log.and_then(|log| Ok((log.try_clone()?, log)));
         let (out, errors) = both.cannot("create the broker's log")?;
         let command = self.command.stdin(Stdio::null()).stdout(out).stderr(errors);
-        let (started, program) = (command.spawn(), command.get_program().display());
+        let started = command.spawn();
+        let program = command.get_program().display();
         self.process = Some(started.cannot(format_args!("start {program}"))?);
         Ok(())
     }
@@ -246,7 +247,8 @@ impl LocalCluster {
 
     /// Asks a node to stop, and waits until it has.
     pub(crate) fn stop(&mut self, runner: &Runner, node: usize) -> Result<(), PerfError> {
-        let (node, began) = (&mut self.nodes[node], Instant::now());
+        let node = &mut self.nodes[node];
+        let began = Instant::now();
         let Some(process) = &mut node.process else {
             return Ok(());
         };
@@ -272,7 +274,8 @@ impl LocalCluster {
         }
         let mut down = self.nodes.iter_mut().filter(|node| node.process.is_none());
         down.try_for_each(Node::start)?;
-        let (began, mut refused_since) = (Instant::now(), None);
+        let began = Instant::now();
+        let mut refused_since = None;
         loop {
             if runner.is_stopped() {
                 return Err(PerfError::Interrupted);
@@ -356,7 +359,8 @@ fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, P
 
 /// A node with its default settings. The nodes of a cluster divide the machine's CPUs and memory.
 fn streambus_node(binary: &Path, places: &[NodePlace], id: usize, recipe: &Recipe) -> Command {
-    let (own, settings) = (&places[id], &recipe.settings);
+    let own = &places[id];
+    let settings = &recipe.settings;
     let mut defaults = vec![
         "data.dir=data".to_owned(),
         "log.format=text".to_owned(),

@@ -44,7 +44,8 @@ impl Relays {
     /// Returns the address that leads to `target`.
     pub(super) fn add(&mut self, target: String) -> io::Result<SocketAddr> {
         let listener = TcpListener::bind("127.0.0.1:0")?;
-        let (address, state) = (listener.local_addr()?, Arc::clone(&self.state));
+        let address = listener.local_addr()?;
+        let state = Arc::clone(&self.state);
         thread::Builder::new().spawn(move || {
             let open = |_: &_| !state.has_ended.load(Relaxed);
             for caller in listener.incoming().take_while(open).flatten() {
@@ -77,14 +78,14 @@ impl Drop for Relays {
 
 /// Connects a caller to the target, with a thread for each direction.
 fn join(state: &Arc<State>, caller: &TcpStream, target: &str) -> io::Result<()> {
-    let (server, from, relay) = (
-        TcpStream::connect(target)?,
-        caller.peer_addr()?,
-        caller.local_addr()?,
-    );
+    let server = TcpStream::connect(target)?;
+    let from = caller.peer_addr()?;
+    let relay = caller.local_addr()?;
     for (input, output) in [(caller, &server), (&server, caller)] {
         output.set_nodelay(true)?;
-        let (input, output, state) = (input.try_clone()?, output.try_clone()?, Arc::clone(state));
+        let input = input.try_clone()?;
+        let output = output.try_clone()?;
+        let state = Arc::clone(state);
         let mut known = (None, Duration::ZERO);
         let delay = move || {
             let slow = *state.slow.lock().unwrap_or_else(PoisonError::into_inner);
@@ -112,7 +113,8 @@ fn carry(
     mut delay: impl FnMut() -> Duration,
 ) -> io::Result<()> {
     let mut chunks = VecDeque::<(Instant, Vec<u8>)>::new();
-    let (mut buffer, mut is_open) = (vec![0; CHUNK_BYTES], true);
+    let mut buffer = vec![0; CHUNK_BYTES];
+    let mut is_open = true;
     while is_open || !chunks.is_empty() {
         let first = chunks.front();
         let wait = first.map(|(due, _)| due.saturating_duration_since(Instant::now()));
@@ -141,14 +143,16 @@ mod tests {
 
     #[test]
     fn a_link_is_slow_if_either_end_is_the_slow_node() {
-        let (mut relays, listener) = (Relays::default(), TcpListener::bind("127.0.0.1:0").unwrap());
+        let mut relays = Relays::default();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let relay = relays.add(listener.local_addr().unwrap().to_string());
         let relay = relay.unwrap();
         let mut caller = TcpStream::connect(relay).unwrap();
         let (mut server, _) = listener.accept().unwrap();
         let mut round_trip = |node| {
             relays.slow_down(node);
-            let (began, mut byte) = (Instant::now(), [0]);
+            let began = Instant::now();
+            let mut byte = [0];
             caller.write_all(b"a").unwrap();
             server.read_exact(&mut byte).unwrap();
             server.write_all(&byte).unwrap();
@@ -156,7 +160,8 @@ mod tests {
             assert_eq!(&byte, b"a");
             began.elapsed()
         };
-        let (own, elsewhere) = (std::process::id(), "127.0.0.1:1".parse().unwrap());
+        let own = std::process::id();
+        let elsewhere = "127.0.0.1:1".parse().unwrap();
         let node = |process, relay| Some(SlowNode { process, relay });
         assert!(round_trip(node(u32::MAX, relay)) >= 2 * DELAY);
         assert!(round_trip(node(own, elsewhere)) >= 2 * DELAY);

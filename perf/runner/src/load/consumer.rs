@@ -58,7 +58,9 @@ pub(super) fn consume(
     readings.sort_by_key(Reading::partition);
     shared.behind.fetch_add(partitions.len(), SeqCst);
     shared.wait_for_start()?;
-    let (mut scratch, mut progress, mut was_troubled) = (Vec::new(), Instant::now(), false);
+    let mut scratch = Vec::new();
+    let mut progress = Instant::now();
+    let mut was_troubled = false;
     while !readings.iter().all(|reading| reading.is_done(shared)) {
         shared.go_on()?;
         for reading in readings.iter().filter(|_| !positions.is_empty()) {
@@ -103,7 +105,8 @@ fn fetch(
     consumer: &mut BlockingConsumer<'_>,
 ) -> Result<(Vec<FetchedBatches>, u64), PerfError> {
     let mut arrived = Vec::new();
-    let (polled, now) = (consumer.poll_batches(&mut arrived), shared.now_ns());
+    let polled = consumer.poll_batches(&mut arrived);
+    let now = shared.now_ns();
     if let Some(cut) = consumer.take_truncations().first() {
         return Err(PerfError::Void(cut.to_string()));
     }
@@ -141,7 +144,8 @@ fn verify(
         ratio_max: usize::MAX,
         ..DecompressLimits::default()
     };
-    let (before, mut volume) = (reading.position, Volume::default());
+    let before = reading.position;
+    let mut volume = Volume::default();
     let damaged = |reading: &Reading, error: RecordsError| reading.void(reading.position, &error);
     for batch in Batches::new(bytes) {
         let batch = match batch {

@@ -68,7 +68,8 @@ fn poll(member: &mut GroupConsumer<'_>) -> Result<Vec<u32>, PerfError> {
 impl Group {
     fn take_part(&self, shared: &Shared, tally: &mut Tally, place: usize) -> Result<(), PerfError> {
         let mut client = shared.endpoint.client()?;
-        let (topics, config) = ([shared.job.topic.as_str()], ConsumerConfig::default());
+        let topics = [shared.job.topic.as_str()];
+        let config = ConsumerConfig::default();
         let mut member = client.group_consumer(&self.name, &topics, Start::Latest, config);
         let own = self.join(shared, &mut member, place)?;
         let parts = by_connection(&shared.job, &shared.routes, own.iter().copied());
@@ -100,7 +101,8 @@ impl Group {
         member: &mut GroupConsumer<'_>,
         place: usize,
     ) -> Result<&[u32], PerfError> {
-        let (began, partitions) = (Instant::now(), self.positions.len());
+        let began = Instant::now();
+        let partitions = self.positions.len();
         while began.elapsed() < PATIENCE {
             shared.go_on()?;
             let own = poll(member)?;
@@ -136,7 +138,8 @@ impl Group {
             let offset = self.positions[*index as usize].load(Relaxed);
             (partition, Offset(offset))
         };
-        let (mut committed, mut has_rebalanced) = (Instant::now(), false);
+        let mut committed = Instant::now();
+        let mut has_rebalanced = false;
         while !is_done() {
             shared.go_on()?;
             has_rebalanced |= poll(member)? != own && shared.measures(shared.now_ns());

@@ -139,7 +139,8 @@ impl Crew {
             let why = format!("topic {topic} has {partitions} partitions, not those it was given");
             return Err(PerfError::Failed(why));
         }
-        let (producers, readers) = (producers(&job, &routes), readers(&job, &routes));
+        let producers = producers(&job, &routes);
+        let readers = readers(&job, &routes);
         let others = connections::work(&job);
         let threads = producers.len() + readers.len() + others.len();
         if threads > THREADS_MAX {
@@ -254,7 +255,8 @@ fn by_connection(
 }
 
 fn producers(job: &Job, routes: &Routes) -> Vec<Work> {
-    let (produce, partitions) = (&job.workload.produce, job.workload.topic.partitions);
+    let produce = &job.workload.produce;
+    let partitions = job.workload.topic.partitions;
     let (machine, machines) = job.share;
     if let Some(shape) = &job.workload.records.shape {
         return shaped_producers(job, routes, shape);
@@ -309,7 +311,8 @@ fn shaped_producers(job: &Job, routes: &Routes, shape: &Shape) -> Vec<Work> {
 }
 
 fn readers(job: &Job, routes: &Routes) -> Vec<Work> {
-    let (consume, partitions) = (&job.workload.consume, job.workload.topic.partitions);
+    let consume = &job.workload.consume;
+    let partitions = job.workload.topic.partitions;
     let (machine, machines) = job.share;
     let mut work: Vec<Work> = Vec::new();
     for reader in 0..consume.readers {

@@ -62,7 +62,8 @@ impl Lines {
         let name = path.display();
         let file = File::open(path).and_then(|file| MappedFile::new(&file));
         let file = file.cannot(format_args!("map the file {name}"))?;
-        let (mut places, mut start) = (Vec::new(), 0);
+        let mut places = Vec::new();
+        let mut start = 0;
         for line in file.split(|byte| *byte == b'\n') {
             let bytes = line.strip_suffix(b"\r").unwrap_or(line).len();
             if bytes > 0 {
@@ -168,12 +169,14 @@ impl Payload {
         scratch: &mut Vec<u8>,
         take: impl FnOnce(&NewRecord<'_>) -> T,
     ) -> T {
-        let (key, stamped) = (self.key(partition, stamp), stamp.to_bytes());
+        let key = self.key(partition, stamp);
+        let stamped = stamp.to_bytes();
         let header = [Header {
             key: STAMP_HEADER,
             value: Some(&stamped),
         }];
-        let (mut value, mut headers) = (self.value(partition, stamp), &header[..]);
+        let mut value = self.value(partition, stamp);
+        let mut headers = &header[..];
         if !self.stamps_in_header {
             scratch.clear();
             scratch.extend_from_slice(value);
@@ -197,14 +200,17 @@ impl Payload {
         take: impl FnOnce(&NewRecord<'_>) -> T,
     ) -> T {
         let shaped = self.shaped(partition, stamp).expect("it has records");
-        let (key_bytes, value_bytes) = (shaped.key_bytes(), shaped.value_bytes());
+        let key_bytes = shaped.key_bytes();
+        let value_bytes = shaped.value_bytes();
         let number = mix(u64::from(partition) << 40 ^ stamp.sequence);
-        let (stamped, key_end) = (stamp.to_bytes(), key_bytes.unwrap_or(0));
+        let stamped = stamp.to_bytes();
+        let key_end = key_bytes.unwrap_or(0);
         scratch.clear();
         scratch.extend_from_slice(&shaped.key.to_le_bytes());
         scratch.resize(key_end, b'k');
         scratch.extend_from_slice(self.slice(number, value_bytes.unwrap_or(0)));
-        let (mut headers, mut filler_bytes) = (Vec::new(), shaped.header_bytes as usize);
+        let mut headers = Vec::new();
+        let mut filler_bytes = shaped.header_bytes as usize;
         if let Some(start) = scratch[key_end..].first_chunk_mut() {
             *start = stamped;
         } else {

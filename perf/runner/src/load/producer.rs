@@ -193,7 +193,8 @@ impl Producer<'_> {
 
     /// When the next request leaves, and how many records are due now. `None` after the last.
     fn next_request(&self, now: u64) -> Option<(u64, u64)> {
-        let (until, workload) = (self.shared.until_ns(), &self.shared.job.workload);
+        let until = self.shared.until_ns();
+        let workload = &self.shared.job.workload;
         let Some(schedule) = &self.schedule else {
             return (now < until).then_some((now, u64::MAX));
         };
@@ -254,8 +255,10 @@ impl Producer<'_> {
             .produce
             .batch_records
             .map_or(REQUEST_BATCHES_MAX, |_| 1);
-        let (full, writer) = (workload.batch_records(), u64::from(self.written[0].writer));
-        let (mut counts, mut places) = (vec![0; self.written.len()], Vec::new());
+        let full = workload.batch_records();
+        let writer = u64::from(self.written[0].writer);
+        let mut counts = vec![0; self.written.len()];
+        let mut places = Vec::new();
         for record in self.made..self.made + most {
             let place = (mix(writer << 48 | record) % counts.len() as u64) as usize;
             if counts[place] == 0 {
@@ -277,11 +280,15 @@ impl Producer<'_> {
 
     /// The same for a shape. Each record keeps its own partition and time. Returns their number.
     fn make_shaped_batches(&mut self, records: u64, now: u64) -> u64 {
-        let (workload, payload) = (&self.shared.job.workload, &self.shared.payload);
-        let (produce, timestamp) = (&workload.produce, wall_clock_ms());
+        let workload = &self.shared.job.workload;
+        let payload = &self.shared.payload;
+        let produce = &workload.produce;
+        let timestamp = wall_clock_ms();
         let batches_max = produce.batch_records.map_or(REQUEST_BATCHES_MAX, |_| 1);
         let records_max = produce.batch_records.map_or(u64::MAX, u64::from);
-        let (mut open, mut bytes, first) = (BTreeMap::new(), 0, self.made);
+        let mut open = BTreeMap::new();
+        let mut bytes = 0;
+        let first = self.made;
         while self.made - first < records && bytes < REQUEST_BYTES {
             let place = self.turns[(self.made % self.turns.len() as u64) as usize].1;
             if open.len() == batches_max && !open.contains_key(&place) {
@@ -325,9 +332,11 @@ impl Producer<'_> {
 
     /// Makes a batch with at least one record, for the partition whose turn it is.
     fn make_batch(&mut self, records_max: u64, now: u64) -> Volume {
-        let (payload, written) = (&self.shared.payload, &mut self.written[self.turn]);
+        let payload = &self.shared.payload;
+        let written = &mut self.written[self.turn];
         let bytes_max = self.shared.job.workload.produce.batch_bytes as usize;
-        let (timestamp, mut volume) = (wall_clock_ms(), Volume::default());
+        let timestamp = wall_clock_ms();
+        let mut volume = Volume::default();
         loop {
             let number = self.made + volume.records;
             let stamp = Stamp {
@@ -335,7 +344,8 @@ impl Producer<'_> {
                 sequence: written.sent + volume.records,
                 due_ns: self.schedule.map_or(now, |times| times.time_of(number)),
             };
-            let (before, partition) = (self.builder.len(), written.partition);
+            let before = self.builder.len();
+            let partition = written.partition;
             payload.with_record(partition, stamp, timestamp, &mut self.scratch, |record| {
                 self.builder.push(record);
                 volume.records += 1;
@@ -377,7 +387,8 @@ impl Producer<'_> {
     /// Sends the new batches, and waits at most `wait` for answers. Returns whether it goes on.
     fn exchange(&mut self, wait: Duration) -> Result<bool, PerfError> {
         self.client.turn_within(true, wait)?;
-        let (now, mut failure) = (self.shared.now_ns(), None);
+        let now = self.shared.now_ns();
+        let mut failure = None;
         for end in self.client.take_delivered() {
             let batch = self.batches.remove(&end.batch).expect("it was offered");
             *self.flights.entry(batch.request).or_default() -= 1;

@@ -40,7 +40,8 @@ impl CapturedTimes<'_> {
 
     fn due_by(&self, time_ns: u64) -> u64 {
         let cycles = (time_ns as f64 / self.stretch / self.cycle_ns as f64) as u64;
-        let (mut low, mut high) = (0, (cycles + 2).saturating_mul(self.turns.len() as u64));
+        let mut low = 0;
+        let mut high = (cycles + 2).saturating_mul(self.turns.len() as u64);
         while low < high {
             let middle = low.midpoint(high);
             if self.time_of(middle) <= time_ns {

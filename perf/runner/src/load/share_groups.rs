@@ -149,7 +149,8 @@ impl ShareGroup {
 
     /// Returns at the start, with an assignment that was made for all members.
     fn join(&self, shared: &Shared, member: &mut ShareConsumer<'_>) -> Result<(), PerfError> {
-        let (began, mut has_joined) = (Instant::now(), false);
+        let began = Instant::now();
+        let mut has_joined = false;
         while began.elapsed() < PATIENCE {
             shared.go_on()?;
             let is_last_round = self.joining.load(SeqCst) == 0;
@@ -179,8 +180,10 @@ impl ShareGroup {
     ) -> Result<(), PerfError> {
         let total = |ends: &Vec<i64>| ends.iter().sum::<i64>().cast_unsigned();
         let backlog = total(&shared.job.backlog);
-        let (mut unconfirmed, mut runs) = (Volume::default(), Vec::new());
-        let (mut seen, mut progress) = (0, Instant::now());
+        let mut unconfirmed = Volume::default();
+        let mut runs = Vec::new();
+        let mut seen = 0;
+        let mut progress = Instant::now();
         // What is missing after the patience counts as lost.
         while shared
             .ends
@@ -188,7 +191,9 @@ impl ShareGroup {
             .is_none_or(|ends| seen < total(ends) && progress.elapsed() < PATIENCE)
         {
             shared.go_on()?;
-            let (before, mut arrived, mut changed) = (member.accepted(), None, None);
+            let before = member.accepted();
+            let mut arrived = None;
+            let mut changed = None;
             member.poll(&mut |one| {
                 let now = *arrived.get_or_insert_with(|| shared.now_ns());
                 if !verify(shared, tally, one, now, &mut runs) {
@@ -240,11 +245,13 @@ fn verify(
     now: u64,
     runs: &mut Vec<DeliveredRun>,
 ) -> bool {
-    let (partition, offset) = (one.partition.index.cast_unsigned(), one.record.offset.0);
+    let partition = one.partition.index.cast_unsigned();
+    let offset = one.record.offset.0;
     let Some(stamp) = shared.payload.check(partition, one.record) else {
         return false;
     };
-    let (writer, sequence) = (stamp.writer, stamp.sequence);
+    let writer = stamp.writer;
+    let sequence = stamp.sequence;
     if writer >= shared.job.first_writer && shared.measures(stamp.due_ns) {
         tally.end_to_end.record(now.saturating_sub(stamp.due_ns), 1);
     }

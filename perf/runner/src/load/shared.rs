@@ -195,7 +195,8 @@ impl Shared {
     /// Counts bytes against the job's limit. Returns false if they reach it.
     pub(super) fn may_send_more(&self, bytes: u64) -> bool {
         let sent = self.sent_bytes.fetch_add(bytes, Relaxed) + bytes;
-        let (window, machines) = (self.job.window, u64::from(self.job.share.1));
+        let window = self.job.window;
+        let machines = u64::from(self.job.share.1);
         if (sent - bytes..sent).contains(&(window.bytes_min / machines)) && window.bytes_min > 0 {
             let usual_end_ns = nanos(window.warm_up + window.duration);
             self.until_ns

@@ -163,7 +163,8 @@ mod tests {
     #[test]
     fn histograms_of_agents_merge_to_that_of_all_records() {
         // Proves that percentiles are not averaged: the slow agent's records are the whole tail.
-        let (mut fast, mut slow) = (Tally::default(), Tally::default());
+        let mut fast = Tally::default();
+        let mut slow = Tally::default();
         fast.produce.record(1_000_000, 9_998);
         slow.produce.record(50_000_000, 2);
         fast.add(serde_json::from_str(&serde_json::to_string(&slow).unwrap()).unwrap());

@@ -24,7 +24,8 @@ pub(super) fn produce(
     records: u32,
     schedule: Option<Schedule<'_>>,
 ) -> Result<(), PerfError> {
-    let (job, records) = (&shared.job, u64::from(records));
+    let job = &shared.job;
+    let records = u64::from(records);
     let config = ProducerConfig {
         codec: job.workload.codec(),
         batch_bytes_max: job.workload.produce.batch_bytes as usize,
@@ -40,7 +41,8 @@ pub(super) fn produce(
         ..Written::default()
     };
     let mut written: Vec<_> = (0..job.workload.topic.partitions).map(nothing).collect();
-    let (mut made, mut scratch) = (0, Vec::new());
+    let mut made = 0;
+    let mut scratch = Vec::new();
     let mut target = TopicPartition::new(job.topic.as_str(), 0);
     shared.wait_for_start()?;
     while let Some(began) = wait_for_record(shared, schedule, made + records - 1)? {
@@ -59,7 +61,8 @@ pub(super) fn produce(
                 due_ns: due(record),
             };
             target.index = partition.cast_signed();
-            let (payload, timestamp) = (&shared.payload, wall_clock_ms());
+            let payload = &shared.payload;
+            let timestamp = wall_clock_ms();
             payload.with_record(partition, stamp, timestamp, &mut scratch, |new| {
                 volume.bytes += new.value.map_or(0, <[u8]>::len) as u64;
                 producer.append(&target, new)
@@ -94,7 +97,8 @@ fn wait_for_record(
 ) -> Result<Option<u64>, PerfError> {
     loop {
         shared.go_on()?;
-        let (now, until) = (shared.now_ns(), shared.until_ns());
+        let now = shared.now_ns();
+        let until = shared.until_ns();
         let due = schedule.map_or(now, |times| times.time_of(record));
         if due >= until || now >= until + GRACE_NS {
             return Ok(None);

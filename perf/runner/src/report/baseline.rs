@@ -101,7 +101,8 @@ fn headlines(report: &Value) -> BTreeMap<HeadlineKey, Spread> {
             let rival = earlier
                 .filter(|one| label_of(one) == label_of(comparison))
                 .count();
-            let (key, first) = (key(comparison, Some(rival))?, &comparison["figures"][0]);
+            let key = key(comparison, Some(rival))?;
+            let first = &comparison["figures"][0];
             let ratio = serde_json::from_value(first["ratio"].clone()).ok()?;
             (first["name"] == key.figure).then_some((key, ratio))
         });
@@ -155,7 +156,8 @@ impl Baseline {
             let Some(now) = current.get(key) else {
                 return Some(format!("{scenario} has no {figure}, and the baseline has"));
             };
-            let (is, was) = (number(now.median), number(then.median));
+            let is = number(now.median);
+            let was = number(then.median);
             now.regressed_from(*then, figure::more_is_better(figure), self.tolerance)
                 .then(|| format!("{scenario} has regressed: {what}{figure} is {is}, and was {was}"))
         });

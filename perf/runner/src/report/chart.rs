@@ -99,7 +99,8 @@ impl Axis {
                 value
             }
         };
-        let (low, high) = (self.ticks[0].0, self.ticks[self.ticks.len() - 1].0);
+        let low = self.ticks[0].0;
+        let high = self.ticks[self.ticks.len() - 1].0;
         let share = (scale(value.clamp(low, high)) - scale(low)) / (scale(high) - scale(low));
         from + share * (to - from)
     }
@@ -117,7 +118,8 @@ fn short(value: f64) -> String {
 
 pub(super) fn legend<'n>(names: impl Iterator<Item = &'n str>) -> String {
     let keys = names.enumerate().map(|(index, name)| {
-        let (color, name) = (index % COLORS, escape(name));
+        let color = index % COLORS;
+        let name = escape(name);
         format!("<span><i class=\"c{color}\"></i>{name}</span>")
     });
     format!("<p class=\"legend\">{}</p>", join(keys))
@@ -148,20 +150,25 @@ pub(super) fn lines(title: &str, series: &[Series], across: &Axis, up: &Axis) ->
             .points
             .iter()
             .map(|(a, b)| format!("{:.1},{:.1} ", x(*a), y(*b)));
-        let (color, points, name) = (index % COLORS, join(points), escape(&one.name));
+        let color = index % COLORS;
+        let points = join(points);
+        let name = escape(&one.name);
         format!("<polyline class=\"c{color}\" points=\"{points}\"><title>{name}</title></polyline>")
     });
     let mut picture = join(rows.chain(columns).chain(curves));
     for (color, one) in (0..COLORS).cycle().zip(series) {
         picture.extend(one.points.iter().zip(&one.marks).map(|(at, mark)| {
-            let (x, y, mark) = (x(at.0), y(at.1), escape(mark));
+            let x = x(at.0);
+            let y = y(at.1);
+            let mark = escape(mark);
             format!(
                 "<circle class=\"c{color}\" cx=\"{x:.1}\" cy=\"{y:.1}\" r=\"4\">\
                  <title>{mark}</title></circle>"
             )
         }));
     }
-    let (title, legend) = (escape(title), legend(series.iter().map(|one| &*one.name)));
+    let title = escape(title);
+    let legend = legend(series.iter().map(|one| &*one.name));
     format!(
         "<figure><figcaption>{title}</figcaption>\
          <svg viewBox=\"0 0 560 270\" role=\"img\" aria-label=\"{title}\">{picture}</svg>\
@@ -176,12 +183,15 @@ pub(super) fn bars(title: &str, bars: &[(&str, f64, usize)]) -> String {
         .map(|bar| bar.1)
         .fold(f64::MIN_POSITIVE, f64::max);
     let rows = bars.iter().map(|(label, value, color)| {
-        let (label, width, value) = (escape(label), 100.0 * value / max, number(*value));
+        let label = escape(label);
+        let width = 100.0 * value / max;
+        let value = number(*value);
         format!(
             "<span title=\"{label}\">{label}</span>\
              <div><i class=\"c{color}\" style=\"width:{width:.1}%\"></i></div><b>{value}</b>"
         )
     });
-    let (title, rows) = (escape(title), join(rows));
+    let title = escape(title);
+    let rows = join(rows);
     format!("<figure><figcaption>{title}</figcaption><div class=\"bars\">{rows}</div></figure>\n")
 }

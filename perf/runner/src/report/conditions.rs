@@ -90,7 +90,8 @@ fn stall_notes(runs: &[&RunResult]) -> impl Iterator<Item = String> {
         let stalls = runs.iter().flat_map(|run| &run.stalls);
         let stalls = stalls.filter(|one| one.culprit() == culprit);
         let longest = stalls.clone().map(|one| one.ms).reduce(f64::max)?;
-        let (stalls, longest) = (count(stalls.count() as u64, "stall"), number(longest));
+        let stalls = count(stalls.count() as u64, "stall");
+        let longest = number(longest);
         Some(format!("{stalls} above 10 ms{when}, up to {longest} ms"))
     };
     let has_disk = |run: &&RunResult| run.figures.contains_key("disk_stalled_ms");

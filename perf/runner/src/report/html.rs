@@ -46,7 +46,8 @@ impl Report {
             body += &table(&self.limits_table());
         }
         let command = escape(&self.command);
-        let (machine, runner) = (escape(&self.machine_line()), self.runner);
+        let machine = escape(&self.machine_line());
+        let runner = self.runner;
         format!(
             "<!DOCTYPE html>\n<html lang=\"en\"><head><meta charset=\"utf-8\">\n\
              <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n\
@@ -71,7 +72,8 @@ impl Report {
                 what.unit,
                 one.verdict.words(one.interval)
             );
-            let (first, second) = (one.first.median, one.second.median);
+            let first = one.first.median;
+            let second = one.second.median;
             bars(&title, &[(sides[0], first, 0), (sides[1], second, 1)])
         });
         let typical = sides.map(|broker| self.typical_run(comparison, broker));
@@ -127,7 +129,8 @@ fn table(table: &Table) -> String {
         _ => format!("<td>{}</td>", escape(text)),
     };
     let row = |cells: &Vec<String>| format!("<tr>{}</tr>\n", join(cells.iter().map(cell)));
-    let (heads, rows) = (join(heads), join(table.rows.iter().map(row)));
+    let heads = join(heads);
+    let rows = join(table.rows.iter().map(row));
     format!("<div class=\"table\"><table><tr>{heads}</tr>\n{rows}</table></div>\n")
 }
 

@@ -230,7 +230,9 @@ impl Report {
     /// Why the exit code is 1. Empty if all is well.
     pub(crate) fn problems(&self) -> Vec<String> {
         let void = self.runs.iter().filter_map(|run| {
-            let (scenario, broker, why) = (run.label(), &run.broker, run.void.as_ref()?);
+            let scenario = run.label();
+            let broker = &run.broker;
+            let why = run.void.as_ref()?;
             Some(format!("{scenario} on {broker} is void: {why}"))
         });
         void.chain(self.failures.iter().cloned()).collect()
@@ -238,7 +240,8 @@ impl Report {
 
     /// The runs that count on one side of a comparison.
     fn runs_of(&self, comparison: &Comparison, broker: &str) -> Vec<&RunResult> {
-        let (runs, label) = (self.runs.iter(), comparison.label());
+        let runs = self.runs.iter();
+        let label = comparison.label();
         let own = runs.filter(|run| run.broker == broker && run.label() == label);
         own.filter(|run| run.void.is_none()).collect()
     }
@@ -255,7 +258,8 @@ impl Report {
 /// The words of this process's command. A report is passed on, so it has neither the files that it
 /// is written to, nor the command of a fault, which may hold a secret.
 fn command_line() -> String {
-    let (mut shown, mut is_value) = (vec!["streambus".to_owned()], false);
+    let mut shown = vec!["streambus".to_owned()];
+    let mut is_value = false;
     for word in std::env::args_os().skip(1) {
         let word = word.to_string_lossy().into_owned();
         let flag = word.split('=').next().unwrap_or_default();

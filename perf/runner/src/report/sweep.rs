@@ -95,10 +95,8 @@ impl SweepRuns<'_> {
             return String::new();
         };
         let [rate, latency, _] = self.titles();
-        let (across, up) = (
-            Axis::linear(fastest, ""),
-            Axis::logarithmic(points.map(|at| at.1)),
-        );
+        let across = Axis::linear(fastest, "");
+        let up = Axis::logarithmic(points.map(|at| at.1));
         lines(&format!("{latency}, against {rate}"), &series, &across, &up)
     }
 }

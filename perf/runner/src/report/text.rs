@@ -60,10 +60,8 @@ impl Report {
 
     pub(super) fn machine_line(&self) -> String {
         let machine = &self.machine;
-        let (cpus, memory) = (
-            count(machine.cpus as u64, "CPU"),
-            bytes(machine.memory_bytes),
-        );
+        let cpus = count(machine.cpus as u64, "CPU");
+        let memory = bytes(machine.memory_bytes);
         format!(
             "{cpus} ({}), {memory}, Linux {}",
             machine.cpu, machine.kernel
@@ -121,7 +119,8 @@ impl Report {
             let what = figure::describe(run.headline);
             let missing = if run.void.is_some() { "void" } else { "-" };
             let value = run.headline_value().map_or(missing.to_owned(), number);
-            let (unit, share) = (what.unit.to_owned(), run.share_text(run.headline));
+            let unit = what.unit.to_owned();
+            let share = run.share_text(run.headline);
             vec![run.label(), what.title, value, unit, share]
         });
         Table::new(&["SCENARIO", "FIGURE", "VALUE", "UNIT", "LIMIT"], rows)
@@ -199,8 +198,10 @@ impl RunResult {
 
 impl Comparison {
     pub(super) fn title(&self) -> String {
-        let (pairs, first) = (count(self.pairs as u64, "pair"), &self.first);
-        let (scenario, second) = (self.label(), &self.second);
+        let pairs = count(self.pairs as u64, "pair");
+        let first = &self.first;
+        let scenario = self.label();
+        let second = &self.second;
         format!("{scenario}: {first} against {second}, medians of {pairs}")
     }
 

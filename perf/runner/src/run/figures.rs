@@ -38,9 +38,11 @@ pub(super) fn fill_in(
             streambus_terminal::output::bytes(job.bytes_max)
         )));
     }
-    let (seconds, total) = (tally.measured_ns as f64 / 1e9, tally.total());
+    let seconds = tally.measured_ns as f64 / 1e9;
+    let total = tally.total();
     result.seconds = seconds;
-    let (produce, consume) = (&job.workload.produce, &job.workload.consume);
+    let produce = &job.workload.produce;
+    let consume = &job.workload.consume;
     for (verb, volume, clients) in [
         ("produce", total.produced, produce.producers),
         ("consume", total.consumed, consume.readers),
@@ -113,7 +115,8 @@ pub(super) fn add_quiet(result: &mut RunResult, quiet: RunResult) {
 
 /// Lists the load's stalls, and what else stood still. The latencies leave none of them out.
 fn add_stalls(result: &mut RunResult, job: &Job, tally: &Tally, seen: &Observation) {
-    let (from_ns, beside) = (nanos(job.window.warm_up), &seen.standstills);
+    let from_ns = nanos(job.window.warm_up);
+    let beside = &seen.standstills;
     let listed = |all: &Spans| all.listed(from_ns, &Standstills::default());
     result.stalls = tally.stalls.listed(from_ns, beside);
     result.pauses = beside.pauses.as_ref().map(listed);
@@ -183,7 +186,8 @@ fn add_timeline(result: &mut RunResult, job: &Job, tally: &Tally) {
 
 /// What the load cost the broker and the generator.
 fn add_costs(result: &mut RunResult, seen: &Observation) {
-    let (first, last) = (&seen.first, &seen.last);
+    let first = &seen.first;
+    let last = &seen.last;
     let seconds = (last.time - first.time).as_secs_f64();
     if seconds < OBSERVED_SECONDS_MIN {
         return;
@@ -214,7 +218,8 @@ fn add_costs(result: &mut RunResult, seen: &Observation) {
         return;
     };
     let used = after.since(before);
-    let (then, now) = (&first.status, &last.status);
+    let then = &first.status;
+    let now = &last.status;
     let produced = (now.produced.bytes - then.produced.bytes) as f64;
     let consumed = (now.consumed.bytes - then.consumed.bytes) as f64;
     let records = now.produced.records + now.consumed.records;

@@ -63,8 +63,10 @@ impl Runner {
             return Ok(());
         }
         team.wait("waiting for answers", |status| Ok(status.producing == 0))?;
-        let (answered, status) = (Instant::now(), team.order(|| Order::Status)?);
-        let (produced, mut end) = (status.produced.bytes as f64, answered);
+        let answered = Instant::now();
+        let status = team.order(|| Order::Status)?;
+        let produced = status.produced.bytes as f64;
+        let mut end = answered;
         if let Some(before) = before {
             end = wait_until_written(result, broker, team, quiet_after(produced))?;
             result.set("last_sync_seconds", (end - answered).as_secs_f64());
@@ -108,7 +110,8 @@ fn wait_until_written(
     };
     rustix::fs::sync();
     let began = Instant::now();
-    let (mut last, mut bytes) = (began, written());
+    let mut last = began;
+    let mut bytes = written();
     team.wait("waiting for the last writes", |_| {
         let now = written();
         if now >= bytes + MIB {

@@ -305,7 +305,9 @@ impl Runner {
             first = sample(team)?;
         }
         let mut coming = plan.scenario.fault();
-        let (mut resident_bytes_max, mut pauses, mut has_rolled) = (0, None, false);
+        let mut resident_bytes_max = 0;
+        let mut pauses = None;
+        let mut has_rolled = false;
         let phase = format!("measuring for {} s", plan.window.duration.as_secs_f64());
         team.wait(&phase, |status| {
             resident_bytes_max = resident_bytes_max.max(processes.resident_bytes());

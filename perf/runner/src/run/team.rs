@@ -89,7 +89,8 @@ impl<'r> Team<'r> {
     ) -> Result<(), PerfError> {
         self.runner.bar.set_message(phase.to_owned());
         let began = Instant::now();
-        let (mut shown, mut status) = (began, self.order(|| Order::Status)?);
+        let mut shown = began;
+        let mut status = self.order(|| Order::Status)?;
         let mut before = status;
         while !is_done(&status)? {
             sleep(POLL_INTERVAL);

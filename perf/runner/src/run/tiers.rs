@@ -64,8 +64,10 @@ impl Subject {
 impl Runner {
     /// Waits until the leaders' disks have no record of the backlog. Returns the seconds.
     pub(super) fn offload(&self, topic: &mut LoadedTopic<'_>) -> Result<f64, PerfError> {
-        let (began, filled) = (Instant::now(), topic.job.backlog.iter().sum::<i64>());
-        let (mut moved, mut fewest) = (began, filled);
+        let began = Instant::now();
+        let filled = topic.job.backlog.iter().sum::<i64>();
+        let mut moved = began;
+        let mut fewest = filled;
         loop {
             let local = filled - topic.offsets(EARLIEST_LOCAL)?.iter().sum::<i64>();
             if local <= 0 {
@@ -108,7 +110,8 @@ impl Runner {
         let untiered = self.measure_load(subject, plan, Some(&mut writers))?;
         local.finish(writers)?;
 
-        let (mut writers, mut readers) = (tiered.team()?, replayed.team()?);
+        let mut writers = tiered.team()?;
+        let mut readers = replayed.team()?;
         readers.start()?;
         let mut result = self.measure_load(subject, plan, Some(&mut writers))?;
         readers.order(|| Order::Stop)?;
@@ -117,7 +120,8 @@ impl Runner {
             let why = "the broker uploaded nothing during the run; raise --duration";
             return Err(PerfError::Failed(why.to_owned()));
         }
-        let (read, written) = (replayed.finish(readers)?.0, tiered.finish(writers)?.0);
+        let read = replayed.finish(readers)?.0;
+        let written = tiered.finish(writers)?.0;
 
         let rate = |bytes: u64, tally: &Tally| bytes as f64 * 1e3 / tally.measured_ns.max(1) as f64;
         let uploaded_bytes = uploaded as u64 * tiered.job.workload.records.bytes_max;
@@ -141,7 +145,8 @@ impl Runner {
         subject: &mut Subject,
         plan: &Plan,
     ) -> Result<RunResult, PerfError> {
-        let (disk_bytes, mut sized) = (subject.disk_bytes()?, plan.clone());
+        let disk_bytes = subject.disk_bytes()?;
+        let mut sized = plan.clone();
         let topic = &mut sized.workload.topic;
         let fill_bytes = topic
             .fill_bytes

@@ -55,7 +55,8 @@ impl<'r> LoadedTopic<'r> {
     ) -> Result<Self, PerfError> {
         runner.bar.set_message("creating the topic");
         let machines = runner.agents.len().max(1) as u32;
-        let (mut client, mut new) = (subject.endpoint.client()?, new_topic(workload));
+        let mut client = subject.endpoint.client()?;
+        let mut new = new_topic(workload);
         // Kafka always acknowledges from its cache, and refuses the setting.
         new.configs
             .retain(|(name, _)| name != WRITE_CACHING || !subject.processes().runs("java"));
@@ -193,7 +194,8 @@ impl<'r> LoadedTopic<'r> {
     /// The ends of the partitions, once they cover the records that the job has produced.
     fn final_ends(&mut self, produced: u64) -> Result<Vec<i64>, PerfError> {
         let filled: i64 = self.job.backlog.iter().sum();
-        let (began, may_lag) = (Instant::now(), self.job.workload.produce.acks == 1);
+        let began = Instant::now();
+        let may_lag = self.job.workload.produce.acks == 1;
         loop {
             let ends = self.ends()?;
             let is_short = ends.iter().sum::<i64>() < filled + produced.cast_signed();
@@ -308,7 +310,8 @@ impl Drop for LoadedTopic<'_> {
         if self.is_temporary_broker && self.runner.is_stopped() {
             return;
         }
-        let (name, consume) = (&self.job.topic, &self.job.workload.consume);
+        let name = &self.job.topic;
+        let consume = &self.job.workload.consume;
         for reader in (0..consume.readers).filter(|_| consume.in_groups) {
             // A group that stays expires by itself.
             let _ = self.client.delete_group(&group_name(name, reader));
@@ -339,7 +342,8 @@ pub(super) fn new_topic(workload: &Workload) -> NewTopic {
     let mut set = |name: &str, value: &dyn ToString| {
         configs.push((name.to_owned(), value.to_string()));
     };
-    let (records, produce) = (&workload.records, &workload.produce);
+    let records = &workload.records;
+    let produce = &workload.produce;
     // With different sizes, a batch may exceed its limit by one record.
     let uneven = records.bytes_max - records.bytes_min;
     let batch_bytes = produce.batch_bytes.max(records.bytes_max) + uneven + KIB;

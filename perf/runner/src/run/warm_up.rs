@@ -88,15 +88,17 @@ impl Runner {
         if let Some((_, done)) = subject.warmed.iter().find(|(known, _)| *known == load) {
             return Ok(Some(*done));
         }
-        let (processes, began, mut steps) = (subject.processes(), Instant::now(), Vec::new());
+        let processes = subject.processes();
+        let began = Instant::now();
+        let mut steps = Vec::new();
         let generator = self.generator();
         let is_late = || began.elapsed() >= plan.preparation.warm_up_max;
         while !is_steady(&steps) && !is_late() {
             let mut topic = LoadedTopic::create(self, subject, plan, &load, Window::OPEN)?;
             topic.job.bytes_max = topic.job.bytes_max.min(TOPIC_BYTES_MAX);
             let mut team = topic.team()?;
-            let (mut from, mut before) =
-                (team.start()?, StepCost::total(&processes, &generator, 0));
+            let mut from = team.start()?;
+            let mut before = StepCost::total(&processes, &generator, 0);
             team.wait("warming until the CPU time is steady", |status| {
                 let is_over = status.measuring == 0 || status.running == 0;
                 if is_over || from.elapsed() >= STEP {

@@ -17,7 +17,8 @@ fn a_stall_at_the_end_counts_in_every_latency() {
 #[test]
 fn a_sweep_compares_three_brokers_at_each_point_and_plots_them() {
     let server = Server::new(Fault::None);
-    let (at, load) = (server.sink.address, FEW.replace("20000", "1000"));
+    let at = server.sink.address;
+    let load = FEW.replace("20000", "1000");
     let sweep = "--sweep partitions=1,4 --client-connections 3";
     let outcome = perf(&format!(
         "compare {at} {at} {at} --pairs 1 {sweep} --scenario {load}"

@@ -216,9 +216,11 @@ fn a_full_disk_ends_the_run_and_loses_nothing() {
 #[test]
 fn a_comparison_finds_a_planted_slowdown_and_a_baseline_a_regression() {
     let slow = |ms| Server::new(Fault::Slow(Duration::from_millis(ms)));
-    let (usual, slower) = (slow(5), slow(100));
+    let usual = slow(5);
+    let slower = slow(100);
     let compare = |first: &Server, more: &str| {
-        let (first, second) = (first.sink.address, usual.sink.address);
+        let first = first.sink.address;
+        let second = usual.sink.address;
         let load = FEW.replace("20000", "300");
         perf(&format!(
             "compare {first} {second} --pairs 7 --scenario {load}{more}"
@@ -252,7 +254,8 @@ fn a_comparison_finds_a_planted_slowdown_and_a_baseline_a_regression() {
 fn a_broker_compared_with_itself_shows_no_difference() {
     // The server's sleep dwarfs the machine's noise. `statistics` tests noisy samples.
     let server = Server::new(Fault::Slow(Duration::from_millis(100)));
-    let (address, load) = (server.sink.address, FEW.replace("20000", "100"));
+    let address = server.sink.address;
+    let load = FEW.replace("20000", "100");
     let outcome = perf(&format!(
         "compare {address} {address} --pairs 5 --scenario {load}"
     ))
@@ -322,7 +325,8 @@ fn agents_share_a_load_and_their_results_merge() {
 fn an_agent_needs_its_token_and_its_own_copy_of_a_file() {
     const TOKEN: &str = "0123456789abcdef";
     let file = tempfile::NamedTempFile::new().unwrap();
-    let (server, name) = (Server::new(Fault::None), file.path().display());
+    let server = Server::new(Fault::None);
+    let name = file.path().display();
     let words = format!("{FEW} --agent {}", start_agent(Some(TOKEN), None));
     let with_token = format!("{words} --token-file {name}");
     let refusal = |words: &str| server.run(words).unwrap_err().to_string();
@@ -351,7 +355,8 @@ fn an_agent_needs_its_token_and_its_own_copy_of_a_file() {
 
 #[test]
 fn an_agent_with_a_cluster_of_its_own_ignores_the_address_in_a_job() {
-    let (named, own) = (Server::new(Fault::None), Server::new(Fault::None));
+    let named = Server::new(Fault::None);
+    let own = Server::new(Fault::None);
     let mut client = Endpoint::plain(own.sink.address.to_string())
         .client()
         .unwrap();
@@ -454,7 +459,8 @@ fn wrong_arguments_are_refused_before_any_load() {
 #[test]
 fn a_suite_skips_what_cannot_run_and_shows_shares_of_the_probe() {
     let home = tempfile::tempdir().unwrap();
-    let (dir, limits) = (home.path().display(), home.path().join("limits"));
+    let dir = home.path().display();
+    let limits = home.path().join("limits");
     let probe = perf(&format!("probe --duration 100ms --dir {dir}")).unwrap();
     assert_eq!(probe.json["limits"].as_object().unwrap().len(), 14);
     assert_eq!(std::fs::read_dir(&home).unwrap().count(), 0);

@@ -9,7 +9,8 @@ use super::{Server, perf};
 const FEW: &str = "0 2 0 4 100 0\n0 0 0 -1 0 30\n25000000 2 1 4 -1 0\n55000000 0 7 1 16 1\n";
 
 fn file(partitions: usize, lines: &str) -> NamedTempFile {
-    let (file, records) = (NamedTempFile::new().unwrap(), lines.lines().count());
+    let file = NamedTempFile::new().unwrap();
+    let records = lines.lines().count();
     let text = format!("streambus-shape 1\npartitions {partitions}\n{lines}end {records} none 100");
     std::fs::write(&file, text).unwrap();
     file
@@ -91,7 +92,8 @@ fn with_a_last_burst() -> NamedTempFile {
 #[test]
 fn each_trial_of_a_search_sends_the_whole_shape() {
     // The server takes 200 records a second at most, which is below half of the shape's rate.
-    let (file, pause) = (with_a_last_burst(), std::time::Duration::from_millis(5));
+    let file = with_a_last_burst();
+    let pause = std::time::Duration::from_millis(5);
     let words = format!(
         "request-latency --shape {} --batch-records 1 --duration 120ms --find-max --p99 5s",
         file.path().display()

@@ -70,7 +70,8 @@ impl FaultyStore {
 
     /// The values of all records.
     pub(super) fn values(&self) -> Vec<Vec<u8>> {
-        let (mut values, mut scratch) = (Vec::new(), Vec::new());
+        let mut values = Vec::new();
+        let mut scratch = Vec::new();
         for batch in self
             .logs
             .lock()
@@ -106,7 +107,8 @@ impl FaultyStore {
 }
 
 fn rewritten(batch: &BatchView<'_>) -> Vec<u8> {
-    let (mut builder, mut scratch) = (BatchBuilder::new(Codec::None), Vec::new());
+    let mut builder = BatchBuilder::new(Codec::None);
+    let mut scratch = Vec::new();
     for record in batch
         .records(&mut scratch, DecompressLimits::default())
         .unwrap()

@@ -125,7 +125,8 @@ fn no_changed_message_logs_in() {
 fn any_bytes_in_an_exchange_prove_nothing() {
     let hash = Hash::Sha256;
     let (challenge, proof, last) = begun(hash, "a,b", "pw", "sn");
-    let (stored, welcome) = (credential(hash), challenge.verify(last.as_bytes()).unwrap());
+    let stored = credential(hash);
+    let welcome = challenge.verify(last.as_bytes()).unwrap();
     let samples = [
         &b"n,a=a=2Cb,n=a=2Cb,r=cn,x=1"[..],
         b"r=cnsn,s=c2FsdA==,i=4096",

@@ -297,7 +297,8 @@ impl StreamConsumer {
                     why,
                 ));
             }
-            let (positions, deadline_ms) = (positions(&reading)?, self.hub.network.deadline_ms());
+            let positions = positions(&reading)?;
+            let deadline_ms = self.hub.network.deadline_ms();
             reading.call = (!reading.has_stopped).then_some(CommitCall {
                 positions,
                 reply,
@@ -327,7 +328,8 @@ impl StreamConsumer {
             return Err(TransactionError::Abortable(ErrorCode::UnknownTopicId));
         }
         drop(obsolete);
-        let (hub, member) = (Arc::clone(&self.hub), reading.member.clone());
+        let hub = Arc::clone(&self.hub);
+        let member = reading.member.clone();
         Ok(TransactionPositions { hub, member, taken })
     }
 

@@ -114,14 +114,16 @@ impl Cluster {
     /// Joins a share group that reads these topics.
     pub fn jobs(&self, group: &str, topics: &[&str], config: ShareConfig) -> JobStream {
         let hub = Arc::new(JobHub::default());
-        let ((commits, calls), (has_left, left)) = (mpsc::channel(1), oneshot::channel());
+        let (commits, calls) = mpsc::channel(1);
+        let (has_left, left) = oneshot::channel();
         let mut task = JobTask {
             hub: Arc::clone(&hub),
             network: self.network(),
             calls,
             failure: None,
         };
-        let (mut client, group) = (self.client(), group.to_owned());
+        let mut client = self.client();
+        let group = group.to_owned();
         let topics: Vec<String> = topics.iter().map(|name| (*name).to_owned()).collect();
         (self.spawn)(Box::pin(async move {
             let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
@@ -173,7 +175,8 @@ impl JobStream {
 
     fn take(&self, queue: &mut JobQueue) -> Option<Result<Job, ClientError>> {
         if let Some((record, delivery_count)) = queue.records.pop_front() {
-            let (verdict, hub) = (Acknowledgement::Release, Arc::clone(&self.hub));
+            let verdict = Acknowledgement::Release;
+            let hub = Arc::clone(&self.hub);
             return Some(Ok(Job {
                 record,
                 delivery_count,

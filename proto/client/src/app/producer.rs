@@ -117,7 +117,8 @@ impl ProducerHub {
     ) -> Result<T, ClientError> {
         let since_ms = self.network.now_ms();
         poll_fn(|cx| {
-            let (attempt, mut intake) = (self.attempt(Some(since_ms)), lock(&self.intake));
+            let attempt = self.attempt(Some(since_ms));
+            let mut intake = lock(&self.intake);
             if !intake.waiting.poll(ticket.1, cx.waker(), attempt.now_ms)? {
                 return Poll::Pending;
             }
@@ -176,10 +177,8 @@ impl Cluster {
             Producer::new(config)
         };
         sender.transactional = transactional;
-        let (mut intake, patience_ms) = (
-            Intake::new(Outbox::new(core)),
-            millis(network.config.patience),
-        );
+        let mut intake = Intake::new(Outbox::new(core));
+        let patience_ms = millis(network.config.patience);
         intake.waiting.patience_ms = patience_ms.max(30 * SILENCE_MS);
         let topics = &mut intake.topics;
         (topics.key_hash, topics.batch_bytes, topics.patience_ms) =
@@ -215,7 +214,8 @@ impl SharedProducer {
     pub async fn send(&self, record: OutgoingRecord<'_>) -> Result<DeliveryFuture, ClientError> {
         let hub = self.hub();
         let (ticket, yields) = {
-            let (attempt, mut intake) = (hub.attempt(None), lock(&hub.intake));
+            let attempt = hub.attempt(None);
+            let mut intake = lock(&hub.intake);
             // The task may need this thread. A record after a pause does not wait for that.
             let yields = intake
                 .due_since_ms

@@ -91,7 +91,8 @@ impl BlockingChannel {
         time: Duration,
         mut poll: impl FnMut(&mut dyn Channel, &mut Context<'_>) -> Poll<std::io::Result<usize>>,
     ) -> Result<usize, TransportError> {
-        let (began, waker) = (Instant::now(), Arc::new(Unpark(thread::current())).into());
+        let began = Instant::now();
+        let waker = Arc::new(Unpark(thread::current())).into();
         loop {
             if let Poll::Ready(count) = poll(self.channel(), &mut Context::from_waker(&waker)) {
                 return match count.map_err(moved)? {

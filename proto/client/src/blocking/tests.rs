@@ -218,7 +218,8 @@ fn a_batch_whose_answer_was_lost_is_sent_again_as_it_was() {
     producer.flush().unwrap();
     let delivered: Vec<_> = producer.take_delivered().collect();
     assert_eq!((delivered.len(), delivered[0].result), (1, Ok(None)));
-    let (first, second) = (batches.recv().unwrap(), batches.recv().unwrap());
+    let first = batches.recv().unwrap();
+    let second = batches.recv().unwrap();
     assert_eq!(first, second);
     let view = BatchView::produced(&first).unwrap();
     assert_eq!(
@@ -230,7 +231,8 @@ fn a_batch_whose_answer_was_lost_is_sent_again_as_it_was() {
 #[test]
 fn a_refusal_that_names_the_new_leader_is_followed() {
     // The old leader says who leads now: the batch goes there without asking for metadata.
-    let ((old, first), (new, second)) = (listen(), listen());
+    let (old, first) = listen();
+    let (new, second) = listen();
     let addresses = [first, second];
     let (asked, metadata_asked) = mpsc::channel();
     let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
@@ -313,10 +315,8 @@ fn a_flush_reports_each_failure_once_however_much_follows() {
         idempotent: false,
         ..ProducerConfig::default()
     };
-    let (mut producer, partition) = (
-        client.as_async().producer(config),
-        TopicPartition::new("t", 0),
-    );
+    let mut producer = client.as_async().producer(config);
+    let partition = TopicPartition::new("t", 0);
     finish(producer.send(&partition, None, b"v")).unwrap();
     assert!(finish(producer.flush()).is_err());
     finish(producer.flush()).unwrap();
@@ -334,7 +334,8 @@ fn a_flush_reports_each_failure_once_however_much_follows() {
 #[test]
 fn a_frozen_broker_is_left_for_another() {
     // Proves it for the connection that is open, and for the first address of a new client.
-    let ((frozen, first), (sound, second)) = (listen(), listen());
+    let (frozen, first) = listen();
+    let (sound, second) = listen();
     let is_frozen = Arc::new(AtomicBool::new(false));
     for (listener, stops) in [(frozen, Arc::clone(&is_frozen)), (sound, Arc::default())] {
         let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
@@ -502,7 +503,8 @@ fn no_frame_follows_one_that_was_cancelled_half_way() {
         _ => metadata(header, &[address], 1, 0),
     };
     serve(listener, Box::new(script));
-    let (address, stalls) = (address.to_string(), Arc::new(AtomicBool::new(false)));
+    let address = address.to_string();
+    let stalls = Arc::new(AtomicBool::new(false));
     let transport = Arc::new(Stalling(BlockingTcp, Arc::clone(&stalls)));
     let mut client = finish(AsyncClient::connect(&address, impatient(5_000), transport)).unwrap();
     stalls.store(true, Ordering::Relaxed);

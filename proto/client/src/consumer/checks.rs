@@ -25,7 +25,8 @@ pub struct Truncation {
 
 impl std::fmt::Display for Truncation {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        let (first, last) = (self.offsets.start.0, self.offsets.end.0 - 1);
+        let first = self.offsets.start.0;
+        let last = self.offsets.end.0 - 1;
         let partition = &self.partition;
         write!(
             f,
@@ -90,7 +91,8 @@ impl Consumer {
     ) -> BTreeMap<BrokerId, Vec<PositionCheck>> {
         let leader = |partition: &TopicPartition| router.leader(partition).filter(&is_free);
         self.take(leader, now_ms, |partition, assigned| {
-            let (offset, leadership) = (assigned.offset()?, leadership(router, partition)?);
+            let offset = assigned.offset()?;
+            let leadership = leadership(router, partition)?;
             let standing = assigned.trail.standing(offset, leadership);
             (standing != Standing::Sound).then(|| PositionCheck {
                 partition: partition.clone(),
@@ -109,7 +111,8 @@ impl Consumer {
         now_ms: u64,
     ) -> BTreeMap<BrokerId, Vec<CheckedPosition>> {
         self.take(source, now_ms, |partition, assigned| {
-            let (offset, leadership) = (assigned.offset()?, leadership(router, partition)?);
+            let offset = assigned.offset()?;
+            let leadership = leadership(router, partition)?;
             let is_sound = assigned.trail.standing(offset, leadership) == Standing::Sound;
             is_sound.then(|| (partition.clone(), offset, leadership))
         })
@@ -162,7 +165,8 @@ mod tests {
     use crate::router::{Broker, ClusterView, Partition, Topic};
 
     fn router(topic: u8, epoch: i32) -> Router {
-        let (id, mut router) = (BrokerId(1), Router::default());
+        let id = BrokerId(1);
+        let mut router = Router::default();
         let partition = Partition {
             index: 0,
             leader: Some(id),
@@ -226,7 +230,8 @@ mod tests {
             (Reset::Fail, (1, 900), 100, Some(100), false),
             (Reset::Fail, (3, 120), 150, Some(120), true),
         ] {
-            let ((mut consumer, partition), router) = (reader(reset), router(1, 4));
+            let (mut consumer, partition) = reader(reset);
+            let router = router(1, 4);
             assert!(
                 consumer
                     .take_checked(&router, |it| router.leader(it), 0)

@@ -117,7 +117,8 @@ impl AsyncClient {
     async fn describe_acls_once(&mut self, filter: &AclFilter) -> Result<Vec<Acl>, ClientError> {
         let request = on_the_wire!(DescribeAclsRequest, filter);
         let reply = self.call_repeatable(None, &request).await?;
-        let (answer, mut found) = (reply.read()?, Vec::new());
+        let answer = reply.read()?;
+        let mut found = Vec::new();
         ClientError::check(
             "list ACLs",
             answer.error_code,

@@ -35,7 +35,8 @@ impl AsyncClient {
     /// Connects to the first that answers of the bootstrap addresses and the brokers known.
     pub(super) fn link_to_any(&mut self) -> Pending<'_, Result<Link, ClientError>> {
         Box::pin(async move {
-            let (config, mut addresses) = (self.config.of_link(), self.pool.addresses());
+            let config = self.config.of_link();
+            let mut addresses = self.pool.addresses();
             let mut last = ClientError::GaveUp("no broker's address is known".to_owned());
             if addresses.len() > 1 && config.connection.request_timeout_ms > SILENCE_MS {
                 match self.link_in_a_hurry(&mut addresses).await {
@@ -66,7 +67,8 @@ impl AsyncClient {
         &mut self,
         addresses: &mut Vec<Address>,
     ) -> Result<Link, ClientError> {
-        let (mut last, mut place) = (ClientError::from(TransportError::TimedOut), 0);
+        let mut last = ClientError::from(TransportError::TimedOut);
+        let mut place = 0;
         while let Some(address) = addresses.get(place).filter(|_| place < SILENT_IN_A_ROW_MAX) {
             let opened = match self.greet(address).await {
                 Ok(Some((link, asked))) => link.finish(&*self.transport, asked).await,

@@ -11,7 +11,8 @@ use crate::retry::Retry;
 /// Works with the connection to a broker (`None`: to any), and forgets the connection if it fails.
 macro_rules! on_link {
     ($client:expr, $broker:expr, |$link:ident| $work:expr) => {{
-        let (client, broker) = (&mut *$client, $broker);
+        let client = &mut *$client;
+        let broker = $broker;
         let linked = client.link(broker).await;
         match linked {
             Ok($link) => {

@@ -123,7 +123,8 @@ impl AsyncClient {
         keys: Option<&[&str]>,
     ) -> Result<Gathered<BTreeMap<String, ConfigSet>>, ClientError> {
         let at_once = keys.map_or(0, |keys| NAMED_AT_ONCE.checked_div(keys.len()).unwrap_or(0));
-        let (mut found, mut gaps) = (BTreeMap::new(), Vec::new());
+        let mut found = BTreeMap::new();
+        let mut gaps = Vec::new();
         for some in names.chunks(at_once.max(OWNERS_AT_ONCE)) {
             let request = request(owner.resource_type(), some, keys);
             let reply = self.call_repeatable(None, &request).await?;
@@ -159,7 +160,8 @@ impl AsyncClient {
         let own = ConfigOwner::Topic.source();
         let mut request = request(ConfigOwner::Topic.resource_type(), &[topic], None);
         request.include_synonyms = true;
-        let (reply, mut values) = (self.call_repeatable(None, &request).await?, BTreeMap::new());
+        let reply = self.call_repeatable(None, &request).await?;
+        let mut values = BTreeMap::new();
         for result in &reply.read()?.results {
             ClientError::check(topic, result.error_code, result.error_message.as_deref())?;
             for entry in &result.configs {

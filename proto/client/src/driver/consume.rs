@@ -201,7 +201,8 @@ impl AsyncConsumer<'_> {
         &mut self,
         found: &mut Vec<FetchedBatches>,
     ) -> Result<(), ClientError> {
-        let (mut round, before) = (self.begin_round(), found.len());
+        let mut round = self.begin_round();
+        let before = found.len();
         loop {
             self.take_answers(
                 &mut round,
@@ -234,7 +235,8 @@ impl AsyncConsumer<'_> {
 
     /// Sends the fetches of the next poll now, so that the leaders work while the caller does.
     pub async fn fetch_ahead(&mut self) {
-        let (mut turn, bounds) = (self.network.turn(), self.bounds);
+        let mut turn = self.network.turn();
+        let bounds = self.bounds;
         self.fetcher.forget_moved(&mut self.positions);
         self.fetcher.fetch(
             (&mut self.positions.core, &self.client.router),
@@ -297,10 +299,12 @@ impl AsyncConsumer<'_> {
 
     fn take_answers(&mut self, round: &mut PollRound, sink: &mut RecordSink<'_>) {
         self.fetcher.lines().for_each(Line::collect);
-        let (state, mut moved) = ((&mut self.positions, &mut self.client.router), Vec::new());
+        let state = (&mut self.positions, &mut self.client.router);
+        let mut moved = Vec::new();
         let ended = self.fetcher.take_answers(state, &mut |core, part| {
-            let (broker, partition, before) =
-                (part.broker, part.partition, core.position(part.partition));
+            let broker = part.broker;
+            let partition = part.partition;
+            let before = core.position(part.partition);
             let taken = sink(core, part);
             if core.position(partition) != before && moved.last() != Some(&broker) {
                 moved.push(broker);
@@ -345,7 +349,8 @@ impl AsyncConsumer<'_> {
     }
 
     fn ask(&mut self, round: &mut PollRound, turn: &mut Turn) {
-        let (wait_ms, router) = (self.bounds.wait_ms(), &mut self.client.router);
+        let wait_ms = self.bounds.wait_ms();
+        let router = &mut self.client.router;
         self.fetcher
             .locate((&mut self.positions, router), &[], turn);
         for news in self.fetcher.news.drain(..) {
@@ -382,7 +387,8 @@ impl AsyncConsumer<'_> {
 
     /// Whether the poll waits for more. It tells the turn for how long.
     fn goes_on(&self, round: &mut PollRound, turn: &mut Turn) -> bool {
-        let (wait_ms, fetcher) = (self.bounds.wait_ms(), &self.fetcher);
+        let wait_ms = self.bounds.wait_ms();
+        let fetcher = &self.fetcher;
         let is_preparing = fetcher.is_preparing() || fetcher.is_looking() && !round.has_looked;
         let awaits_first = is_preparing || !round.first.is_empty();
         let mut is_within = |ms: u64| !turn.is_due(round.began_ms.saturating_add(ms));

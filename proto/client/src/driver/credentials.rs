@@ -41,13 +41,15 @@ impl AsyncClient {
     pub async fn export_credentials(
         &mut self,
     ) -> Result<BTreeMap<String, Vec<StoredCredential>>, ClientError> {
-        let (mut users, mut after) = (BTreeMap::new(), String::new());
+        let mut users = BTreeMap::new();
+        let mut after = String::new();
         loop {
             let request = ExportCredentialsRequest {
                 after: after.clone().into(),
             };
             let reply = self.call_repeatable(None, &request).await?;
-            let (answer, count) = (reply.read()?, users.len());
+            let answer = reply.read()?;
+            let count = users.len();
             ClientError::check("users", answer.error_code, answer.error_message.as_deref())?;
             for user in &answer.users {
                 let credentials = user.credentials.iter().map(|one| StoredCredential {

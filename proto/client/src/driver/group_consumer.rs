@@ -321,10 +321,8 @@ impl<'c, L: RebalanceListener> AsyncGroupConsumer<'c, L> {
                 .until(&mut |session, _, _| !session.commits.is_pending())
                 .await;
         }
-        let (bookmarks, deadline_ms) = (
-            inner.bookmarks(offsets),
-            inner.consumer.network.deadline_ms(),
-        );
+        let bookmarks = inner.bookmarks(offsets);
+        let deadline_ms = inner.consumer.network.deadline_ms();
         inner
             .committing
             .insert(inner.session.commits.push(bookmarks, deadline_ms, false));
@@ -387,11 +385,13 @@ type EndOfWait<'e> = dyn FnMut(&mut GroupSession, &mut Router, &mut Turn) -> boo
 impl GroupReader<'_> {
     /// Takes steps until `is_done`.
     fn until<'a>(&'a mut self, is_done: &'a mut EndOfWait<'_>) -> Pending<'a, ()> {
-        let (consumer, session) = (&mut self.consumer, &mut self.session);
+        let consumer = &mut self.consumer;
+        let session = &mut self.session;
         Box::pin(async move {
             loop {
                 session.lines().for_each(Line::collect);
-                let (mut turn, router) = (consumer.network.turn(), &mut consumer.client.router);
+                let mut turn = consumer.network.turn();
+                let router = &mut consumer.client.router;
                 session.step(router, &mut turn);
                 let is_done = is_done(session, router, &mut turn);
                 if is_done {
@@ -465,7 +465,8 @@ impl GroupReader<'_> {
         offsets: &BTreeMap<TopicPartition, Offset>,
     ) -> Result<(), ClientError> {
         let network = &self.consumer.network;
-        let (deadline_ms, repeats) = (network.deadline_ms(), !network.config.patience.is_zero());
+        let deadline_ms = network.deadline_ms();
+        let repeats = !network.config.patience.is_zero();
         let bookmarks = Some(self.bookmarks(offsets)).filter(|it| !it.is_empty());
         let id = bookmarks.map_or(0, |it| self.session.commits.push(it, deadline_ms, repeats));
         if self.session.commits.is_pending() {

@@ -477,10 +477,8 @@ impl AsyncClient {
             self.refresh(Some(&[])).await?;
         }
         if self.router.broker(coordinator).is_none() {
-            let (what, why) = (
-                format!("coordinator of {id}"),
-                format!("broker {coordinator} has left"),
-            );
+            let what = format!("coordinator of {id}");
+            let why = format!("broker {coordinator} has left");
             return Err(ClientError::refused(
                 what,
                 ErrorCode::CoordinatorNotAvailable,

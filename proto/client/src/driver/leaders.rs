@@ -33,10 +33,12 @@ impl AsyncClient {
         partitions: &[TopicPartition],
         question: &Q,
     ) -> Gathered<BTreeMap<TopicPartition, Q::Answer>> {
-        let (retry, mut open) = (self.retry(), partitions.to_vec());
+        let retry = self.retry();
+        let mut open = partitions.to_vec();
         open.sort_unstable();
         open.dedup();
-        let (mut found, mut lasting) = (BTreeMap::new(), Vec::new());
+        let mut found = BTreeMap::new();
+        let mut lasting = Vec::new();
         loop {
             let (by_leader, mut gaps) = self.by_leader(open).await;
             for (leader, some) in by_leader {
@@ -96,7 +98,8 @@ pub(super) fn gather<T>(
     asked: &[TopicPartition],
     answers: Result<PartitionAnswers<T>, ClientError>,
 ) -> Gathered<BTreeMap<TopicPartition, T>> {
-    let (mut found, mut gaps) = (BTreeMap::new(), Vec::new());
+    let mut found = BTreeMap::new();
+    let mut gaps = Vec::new();
     let mut answers: BTreeMap<_, _> = match answers {
         Ok(answers) => answers.into_iter().collect(),
         Err(cause) => return Gathered::new(found, vec![Gap::of_partitions(asked, cause)]),

@@ -181,7 +181,8 @@ impl AsyncClient {
     ) -> Result<MirrorPosition, ClientError> {
         let mut is_repeated = false;
         patiently!(self, |client| {
-            let (mut end, mut rest) = (expected_end, batches);
+            let mut end = expected_end;
+            let mut rest = batches;
             if std::mem::replace(&mut is_repeated, true) {
                 let position = client.append_once(partition, None, None, &[]).await?;
                 if let Some(lacking) = lacking(batches, position).filter(|_| position.log_end > end)

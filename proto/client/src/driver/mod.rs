@@ -493,7 +493,8 @@ impl AsyncClient {
     /// something seems to have moved.
     async fn find_leaders(&mut self, partitions: &[TopicPartition]) -> Result<(), ClientError> {
         let mut topics: Vec<&str> = Vec::new();
-        let (mut unknown, mut is_new) = (false, false);
+        let mut unknown = false;
+        let mut is_new = false;
         for partition in partitions {
             unknown |= self.router.leader(partition).is_none();
             is_new |= self.router.topic(&partition.topic).is_none();

@@ -215,8 +215,8 @@ mod tests {
 
     /// Searches a log whose epochs have these ends. Also returns the number of questions.
     fn search(ends: &[(i32, i64)], offset: i64, read: Option<i32>) -> (Option<i32>, u32) {
-        let (mut search, mut questions) =
-            (EpochSearch::new(Offset(offset), read.map(LeaderEpoch)), 0);
+        let mut search = EpochSearch::new(Offset(offset), read.map(LeaderEpoch));
+        let mut questions = 0;
         loop {
             let wanted = search.wanted();
             let known = ends.iter().rfind(|(epoch, _)| *epoch <= wanted);

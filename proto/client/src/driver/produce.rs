@@ -59,7 +59,8 @@ impl AsyncClient {
         if let Some(refusal) = refusal(result.error_code, message) {
             if reaction(refusal.code) == Reaction::RefreshAndRetry {
                 let hint = &result.current_leader;
-                let (leader, epoch) = (BrokerId(hint.leader_id), LeaderEpoch(hint.leader_epoch));
+                let leader = BrokerId(hint.leader_id);
+                let epoch = LeaderEpoch(hint.leader_epoch);
                 self.router.heed(partition, leader, epoch);
             }
             return Err(ClientError::Refused {

@@ -82,7 +82,8 @@ impl AsyncClient {
     }
 
     async fn fetch_at(&mut self, cursor: &mut RangeCursor) -> Result<FetchedBatches, ClientError> {
-        let (partition, offset) = (&cursor.partition, cursor.left.start);
+        let partition = &cursor.partition;
+        let offset = cursor.left.start;
         self.find_leader(partition).await?;
         let topic_id = self.topic_id(partition);
         if *cursor.topic_id.get_or_insert(topic_id) != topic_id {

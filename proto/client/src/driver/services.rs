@@ -67,7 +67,8 @@ impl AsyncClient {
             change: query.change.map(Into::into),
         };
         let answer = self.call_repeatable(None, &request).await?.read()?;
-        let (operation, kind) = (query.operation.as_str(), query.resource_type.as_str());
+        let operation = query.operation.as_str();
+        let kind = query.resource_type.as_str();
         ClientError::check(
             format!("{operation} {kind} {:?}", query.name),
             answer.error_code,

@@ -100,7 +100,8 @@ impl AsyncShareConsumer<'_> {
     /// Why the last poll may have missed records, such as a broker that is away. `None`: the
     /// partitions are only quiet.
     pub fn trouble(&self) -> Option<String> {
-        let (router, member) = (&self.client.router, &self.member);
+        let router = &self.client.router;
+        let member = &self.member;
         let why = |key: &PartitionKey| {
             let partition = member.name(router, *key)?;
             let Some(broker) = router.leader(&partition) else {
@@ -147,7 +148,8 @@ impl AsyncShareConsumer<'_> {
         self.stay().await?;
         let wanted = self.member.by_leader(self.client).await?;
         self.tidy(&wanted).await?;
-        let (mut config, mut leaders) = (self.config, Vec::from_iter(wanted));
+        let mut config = self.config;
+        let mut leaders = Vec::from_iter(wanted);
         let takes_turns = config.is_strict && leaders.len() > 1;
         if takes_turns {
             let served = match self.last_source {
@@ -453,7 +455,8 @@ impl AsyncShareConsumer<'_> {
         &mut self,
         hand_on: &mut impl FnMut(AcquiredRecord<'_>) -> Option<Acknowledgement>,
     ) -> Result<u64, ClientError> {
-        let (mut count, mut failure) = (0, None);
+        let mut count = 0;
+        let mut failure = None;
         for (broker, one) in &mut self.sessions {
             let Some(reply) = one.unread.take() else {
                 continue;

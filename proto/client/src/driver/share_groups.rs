@@ -206,7 +206,8 @@ impl AsyncClient {
         };
         let exported = ask_coordinator!(self, group, |client, coordinator| {
             let reply = client.call(Some(coordinator), &request).await?;
-            let (answer, mut topics) = (reply.read()?, ShareTopics::new());
+            let answer = reply.read()?;
+            let mut topics = ShareTopics::new();
             ClientError::check(group, answer.error_code, answer.error_message.as_deref())?;
             for topic in &answer.topics {
                 let own = topics.entry(topic.name.to_string()).or_default();

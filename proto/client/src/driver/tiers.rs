@@ -122,7 +122,8 @@ impl LeaderQuestion for TierQuestion {
             topics: topics.collect(),
         };
         Box::pin(async move {
-            let (reply, mut answers) = (client.call(Some(leader), &request).await?, Vec::new());
+            let reply = client.call(Some(leader), &request).await?;
+            let mut answers = Vec::new();
             for topic in &reply.read()?.topics {
                 for one in &topic.partitions {
                     let partition = TopicPartition::new(&*topic.name, one.partition_index);
@@ -138,9 +139,8 @@ impl LeaderQuestion for TierQuestion {
 }
 
 fn status(one: &PartitionTiers<'_>) -> TierStatus {
-    let (state, amount) = (TierState::named(&one.state), |it: i64| {
-        it.max(0).unsigned_abs()
-    });
+    let state = TierState::named(&one.state);
+    let amount = |it: i64| it.max(0).unsigned_abs();
     TierStatus {
         problem: one.problem.as_deref().map(str::to_owned),
         log_start: Offset(one.log_start),

@@ -241,7 +241,8 @@ impl CommitQueue {
         (member, router): (&Member, &Router),
         turn: &mut Turn,
     ) {
-        let (commit, metadata) = (&mut self.queue[place], member.newest_metadata());
+        let commit = &mut self.queue[place];
+        let metadata = member.newest_metadata();
         let has_ids = commit.bookmarks.values().all(|it| it.topic_id().is_some());
         let version = line.version(
             ApiKey::OffsetCommit,

@@ -213,7 +213,8 @@ impl Fetcher {
     /// Gives the quiet partitions back to the consumer if their session has ended, or if they may
     /// have another route. Returns whether there were any.
     fn wake_outdated(&mut self, core: &mut Consumer, router: &Router) -> bool {
-        let (revision, mut has_woken) = (Some(router.revision()), false);
+        let revision = Some(router.revision());
+        let mut has_woken = false;
         for source in self.sources.values_mut().filter(|it| it.fetch.is_none()) {
             let routed_in = std::mem::replace(&mut source.routed_in, revision);
             if routed_in != revision || !source.session.is_open() {
@@ -454,7 +455,8 @@ impl Fetcher {
         bounds: impl Fn(BrokerId) -> Option<FetchBounds>,
         turn: &mut Turn,
     ) -> Vec<BrokerId> {
-        let (now_ms, config) = (turn.now_ms, *core.config());
+        let now_ms = turn.now_ms;
+        let config = *core.config();
         if self.wake_outdated(core, router) {
             // Their positions may need a check.
             turn.again();
@@ -529,7 +531,8 @@ impl Fetcher {
                 source.fetch.take().unwrap_or_default().0,
             ))
         };
-        let (core, mut brokers) = (&mut positions.core, Vec::new());
+        let core = &mut positions.core;
+        let mut brokers = Vec::new();
         for (broker, answer, mut asked) in
             self.sources.iter_mut().filter_map(take).collect::<Vec<_>>()
         {
@@ -561,10 +564,8 @@ impl Fetcher {
         (core, router): (&mut Consumer, &mut Router),
         sink: &mut RecordSink<'_>,
     ) -> Result<(), ClientError> {
-        let (answer, source) = (
-            reply.read()?,
-            self.sources.get_mut(&broker).expect("it has answered"),
-        );
+        let answer = reply.read()?;
+        let source = self.sources.get_mut(&broker).expect("it has answered");
         source.line.throttled(answer.throttle_time_ms);
         if source
             .session
@@ -574,7 +575,8 @@ impl Fetcher {
         }
         self.failures.remove(&Some(broker));
         source.session.wake_answered(&answer, asked);
-        let (mut parts, isolation) = (answered(&answer, asked), core.config().isolation);
+        let mut parts = answered(&answer, asked);
+        let isolation = core.config().isolation;
         let uses_session = source.uses_session();
         if uses_session {
             let sound = parts.iter().filter(|(_, data)| data.error_code == 0);
@@ -595,7 +597,8 @@ impl Fetcher {
         for (partition, data) in &parts {
             core.release(partition);
             if data.error_code == 0 && data.preferred_read_replica < 0 {
-                let (end, data) = (Some(readable_until(data, isolation)), Some(data));
+                let end = Some(readable_until(data, isolation));
+                let data = Some(data);
                 let taken = sink(
                     core,
                     FetchedPart {
@@ -652,7 +655,8 @@ impl Fetcher {
         data: &PartitionData<'_>,
         (core, router): (&mut Consumer, &mut Router),
     ) {
-        let (replica, hint) = (BrokerId(data.preferred_read_replica), &data.current_leader);
+        let replica = BrokerId(data.preferred_read_replica);
+        let hint = &data.current_leader;
         let was_nearby = self.nearby.remove(partition).is_some();
         if data.error_code == 0 && router.broker(replica).is_some() {
             let until_ms = self.network.now_ms() + NEARBY_MS;

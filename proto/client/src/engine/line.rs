@@ -163,7 +163,8 @@ impl Line {
         (batches, wait_ms): (Vec<Arc<Vec<u8>>>, Option<u64>),
         turn: &mut Turn,
     ) {
-        let (timeout_ms, link) = (self.timeout_ms, self.link());
+        let timeout_ms = self.timeout_ms;
+        let link = self.link();
         link.set_request_timeout(timeout_ms.saturating_add(wait_ms.unwrap_or(0)));
         let silent_ms = wait_ms.map(|wait_ms| turn.now_ms + wait_ms + link.silence_ms());
         let begun = version.and_then(|version| match wait_ms {
@@ -290,7 +291,9 @@ impl Line {
         let mut is_news = true;
         match (std::mem::take(&mut self.state), &self.address) {
             (LinkState::Needed, Some((host, port))) => {
-                let (network, host, port) = (self.network.clone(), host.clone(), *port);
+                let network = self.network.clone();
+                let host = host.clone();
+                let port = *port;
                 self.begin(async move {
                     let mut config = network.config.of_link();
                     config.connect_timeout = stall_max;

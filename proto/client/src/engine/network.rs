@@ -43,7 +43,8 @@ impl Pool {
 
     /// Each address once. Those that were silent come last.
     pub(crate) fn addresses(&self) -> Vec<Address> {
-        let (state, mut seen) = (lock(&self.0), BTreeSet::new());
+        let state = lock(&self.0);
+        let mut seen = BTreeSet::new();
         let all = state.home.iter().chain(&state.bootstrap);
         let all = all.chain(&state.brokers).filter(|it| seen.insert(*it));
         let mut all: Vec<_> = all.cloned().collect();

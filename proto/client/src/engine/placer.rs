@@ -96,7 +96,8 @@ impl Placer {
         group: &str,
         now_ms: u64,
     ) -> Result<(), ClientError> {
-        let (topics, answer) = (self.topics.take().unwrap_or_default(), reply.read()?);
+        let topics = self.topics.take().unwrap_or_default();
+        let answer = reply.read()?;
         self.paused_until_ms = now_ms + RETRY_MS;
         ClientError::check(group, answer.error_code, None)?;
         let mut outcome = Ok(());

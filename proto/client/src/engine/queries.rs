@@ -222,7 +222,8 @@ impl Lookout {
         router: &mut Router,
         now_ms: u64,
     ) -> Result<TopicNews, ClientError> {
-        let (answer, mut refusals) = (reply.read()?, BTreeMap::new());
+        let answer = reply.read()?;
+        let mut refusals = BTreeMap::new();
         for topic in &answer.topics {
             let refused = refusal(topic.error_code, None);
             let refused = refused.filter(|it| it.code != ErrorCode::LeaderNotAvailable);

@@ -231,7 +231,8 @@ impl Sender {
         let given_up = reply.and_then(|reply| {
             let answer = reply.read()?;
             ClientError::check("producer id", answer.error_code, None)?;
-            let (id, epoch) = (answer.producer_id, answer.producer_epoch);
+            let id = answer.producer_id;
+            let epoch = answer.producer_epoch;
             Ok(outbox
                 .core
                 .set_identity(ProducerId(id), ProducerEpoch(epoch)))
@@ -255,8 +256,9 @@ impl Sender {
         flush: bool,
         turn: &mut Turn,
     ) -> bool {
-        let (now_ms, pause_ms, mut lacks) =
-            (turn.now_ms, outbox.core.config().retry_pause_ms, false);
+        let now_ms = turn.now_ms;
+        let pause_ms = outbox.core.config().retry_pause_ms;
+        let mut lacks = false;
         let route = |partition: &TopicPartition| {
             let broker = router.leader(partition);
             lacks |= broker.is_none();
@@ -302,10 +304,8 @@ impl Sender {
             .iter()
             .zip(&bytes)
             .map(|((_, it, topic), bytes)| (it, *topic, bytes.len()));
-        let (mut request, mut last) = (
-            produce_request(&parts.collect::<Vec<_>>(), self.acks),
-            i16::MAX,
-        );
+        let mut request = produce_request(&parts.collect::<Vec<_>>(), self.acks);
+        let mut last = i16::MAX;
         if let Some((id, version)) = &self.transactional {
             (request.transactional_id, last) = (Some(id.clone().into()), version.last_of_produce());
         }
@@ -378,10 +378,8 @@ impl LeaderLine {
         outbox.trouble = None;
         let mut ends = 0;
         for result in &results {
-            let (end, mut message) = (
-                outbox.core.finished(result.batch, result.outcome, now_ms),
-                None,
-            );
+            let end = outbox.core.finished(result.batch, result.outcome, now_ms);
+            let mut message = None;
             if let BatchResult::Refused(code) = result.outcome
                 && code != ErrorCode::DuplicateSequenceNumber
             {

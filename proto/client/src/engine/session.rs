@@ -197,7 +197,8 @@ mod tests {
             (Isolation::default(), ""),
             FetchBounds::default(),
         );
-        let (mut named, mut forgotten) = (Vec::new(), Vec::new());
+        let mut named = Vec::new();
+        let mut forgotten = Vec::new();
         for topic in &request.topics {
             named.extend(topic.partitions.iter().map(|it| it.partition));
         }

@@ -111,7 +111,8 @@ impl Transactor {
     /// Asks the coordinators whatever is next, until there is nothing or patience ends.
     pub(crate) fn coordinate(&mut self) -> Pending<'_, Result<(), ClientError>> {
         Box::pin(async move {
-            let (began_ms, deadline_ms) = (self.network.now_ms(), self.network.deadline_ms());
+            let began_ms = self.network.now_ms();
+            let deadline_ms = self.network.deadline_ms();
             let mut paused_until_ms = 0;
             self.core();
             while self.core.next_request().is_some() {

@@ -100,7 +100,8 @@ fn range(members: &Members, sizes: &Sizes) -> Assignment {
     let mut assignment = nothing(members);
     for (topic, readers) in readers(members, sizes) {
         let count = i32::try_from(readers.len()).expect("members of one group");
-        let (each, more) = (sizes[topic] / count, sizes[topic] % count);
+        let each = sizes[topic] / count;
+        let more = sizes[topic] % count;
         let mut next = 0;
         for (place, reader) in (0..).zip(readers) {
             let end = next + each + i32::from(place < more);

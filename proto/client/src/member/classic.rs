@@ -143,7 +143,8 @@ impl ClassicProtocol {
         topics: impl Iterator<Item = &'t Topic>,
         now_ms: u64,
     ) {
-        let (mut matched, mut sizes) = (Vec::new(), Sizes::new());
+        let mut matched = Vec::new();
+        let mut sizes = Sizes::new();
         for topic in topics.filter(|topic| !topic.is_internal) {
             if self.group_topics.contains(&*topic.name) {
                 let size = i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX);

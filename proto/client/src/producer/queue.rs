@@ -102,7 +102,8 @@ impl Queue {
         if at_once || self.batches.back().is_some_and(lingered) {
             self.close_last();
         }
-        let (mut in_flight, mut is_retrying) = (0, self.has_gap);
+        let mut in_flight = 0;
+        let mut is_retrying = self.has_gap;
         for batch in self.sealed() {
             // To another leader a batch would overtake those that are under way to the old one.
             if batch.in_flight.is_some_and(|broker| broker != leader) {
@@ -136,7 +137,8 @@ impl Queue {
         leader: BrokerId,
         identity: Option<(ProducerId, ProducerEpoch)>,
     ) -> (BatchId, Arc<Vec<u8>>) {
-        let (batch, sequence) = (&mut self.batches[place], self.next_sequence);
+        let batch = &mut self.batches[place];
+        let sequence = self.next_sequence;
         let identity = identity.map(|(id, it)| (id, ProducerEpoch(it.0 + self.epochs_spent)));
         (batch.in_flight, batch.sendings) = (Some(leader), batch.sendings + 1);
         let bytes = Arc::new(match &mut batch.content {

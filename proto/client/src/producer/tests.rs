@@ -222,7 +222,8 @@ fn a_refusal_fails_no_batch_of_another_partition() {
 #[test]
 fn what_may_be_stored_is_never_sent_under_another_identity() {
     // The second batch is lost behind a gap. It is sent again as it was, and the answer decides.
-    let (stored, unknown) = (BatchResult::Stored(None), Err(DeliveryError::Unknown));
+    let stored = BatchResult::Stored(None);
+    let unknown = Err(DeliveryError::Unknown);
     for (is_gap_certain, answer, end, next) in [
         (true, BEHIND, None, &[(1, 0), (1, 1)][..]),
         (true, stored, Some(Ok(None)), &[(1, 0)]),
@@ -384,7 +385,8 @@ fn what_is_given_up_is_distinguished_by_whether_it_may_be_stored() {
     let results = |ended: Vec<Delivery>| -> Vec<_> {
         ended.into_iter().map(|delivery| delivery.result).collect()
     };
-    let (unknown, expired) = (Err(DeliveryError::Unknown), Err(DeliveryError::Expired));
+    let unknown = Err(DeliveryError::Unknown);
+    let expired = Err(DeliveryError::Expired);
     assert_eq!(results(producer.give_up()), [unknown, expired]);
     assert!(!producer.is_idle(), "two are in flight");
     for send in &sends[1..] {

@@ -252,7 +252,8 @@ impl ShareSession {
         mut hand_on: impl FnMut(&Record<'_>, i16) -> Option<Acknowledgement>,
     ) -> Result<u64, ConsumeError> {
         acquired.sort_unstable_by(|one, other| other.cmp(one));
-        let (mut runs, mut count) = (self.unsent.remove(&key).unwrap_or_default(), 0);
+        let mut runs = self.unsent.remove(&key).unwrap_or_default();
+        let mut count = 0;
         let outcome = Batches::new(batches).try_for_each(|batch| -> Result<(), RecordsError> {
             let batch = batch?;
             batch.verify()?;

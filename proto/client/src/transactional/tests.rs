@@ -181,8 +181,10 @@ fn a_late_request_cannot_reach_the_next_transaction() {
 fn refusals_are_distinguished() {
     // Proves which error the caller gets for each kind of code, and what it can do then.
     use ErrorCode as E;
-    let (fenced, retriable) = (TransactionError::Fenced, TransactionError::Retriable);
-    let (abortable, fatal) = (TransactionError::Abortable, TransactionError::Fatal);
+    let fenced = TransactionError::Fenced;
+    let retriable = TransactionError::Retriable;
+    let abortable = TransactionError::Abortable;
+    let fatal = TransactionError::Fatal;
     let table = [
         (Offsets, E::ProducerFenced, fenced, ""),
         (Offsets, E::InvalidProducerEpoch, fenced, ""),

@@ -104,7 +104,8 @@ mod tests {
     fn the_last_good_copy_is_never_damaged() {
         // Proves the rule, by host and range, until a repair.
         const ALL: Range<u64> = 0..u64::MAX;
-        let (one, two) = (HostId(1), HostId(2));
+        let one = HostId(1);
+        let two = HostId(2);
         let file = Path::new("/data/lane-0/wal");
         let mut atlas = Atlas::default();
         atlas.hold(7, one, file, 0..4_096);

@@ -177,7 +177,8 @@ impl Content {
                 continue;
             };
             let copied: [bool; SECTORS] = std::array::from_fn(|index| {
-                let (captured, current) = (captured[index], current[index]);
+                let captured = captured[index];
+                let current = current[index];
                 captured.is_dirty() && current.is_dirty() && captured.written > current.base
             });
             if copied.iter().all(|copied| *copied) {
@@ -230,7 +231,8 @@ impl Content {
                 continue;
             };
             let page = self.live.get(number).cloned();
-            let (first, last) = (range.start / SECTOR_BYTES, (range.end - 1) / SECTOR_BYTES);
+            let first = range.start / SECTOR_BYTES;
+            let last = (range.end - 1) / SECTOR_BYTES;
             for (index, sector) in (first..).zip(&mut sectors[first..=last]) {
                 if durable {
                     self.durable.copy_sector(number, index, page.as_ref());

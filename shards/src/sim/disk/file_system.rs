@@ -246,7 +246,8 @@ impl FileSystem {
     /// Like `rename(2)`, for files.
     pub(crate) fn rename(&mut self, from: &Path, to: &Path) -> io::Result<()> {
         let node = self.find(from)?;
-        let (from, to) = (self.entry(from)?, self.entry(to)?);
+        let from = self.entry(from)?;
+        let to = self.entry(to)?;
         if self.is_directory(node) || self.names.get(&to).is_some_and(|it| self.is_directory(it)) {
             return Err(errno(libc::EISDIR));
         }

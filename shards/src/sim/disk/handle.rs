@@ -172,8 +172,10 @@ impl DiskFaults {
         });
         let misplaced = misplaced.unwrap_or(false);
         if misplaced {
-            let ((from, at), (to, over)) = (from, to);
-            let (from, to) = (from.display(), to.display());
+            let (from, at) = from;
+            let (to, over) = to;
+            let from = from.display();
+            let to = to.display();
             self.note(&format!(
                 "the sector at {at} of {from} lies over {over} of {to}"
             ));

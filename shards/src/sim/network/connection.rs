@@ -115,7 +115,8 @@ impl Connection {
         serving: impl FnOnce(usize) -> ReadDraw,
         effects: &mut Effects,
     ) -> SocketOutcome {
-        let (end, pipe) = (&mut self.ends[side], &mut self.pipes[1 - side]);
+        let end = &mut self.ends[side];
+        let pipe = &mut self.pipes[1 - side];
         if pipe.unread() == 0 {
             if let Some(error) = end.error.take() {
                 return SocketOutcome::Failed(error);
@@ -156,7 +157,8 @@ impl Connection {
         due_ns: u64,
         effects: &mut Effects,
     ) -> SocketOutcome {
-        let (end, pipe) = (&mut self.ends[side], &mut self.pipes[side]);
+        let end = &mut self.ends[side];
+        let pipe = &mut self.pipes[side];
         if let Some(error) = end.error.take() {
             return SocketOutcome::Failed(error);
         }

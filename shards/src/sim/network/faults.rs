@@ -232,7 +232,8 @@ impl FlappingLink {
                 state.flapping.remove(&link);
             }
         }
-        let (from, to) = (link.0.0, link.1.0);
+        let from = link.0.0;
+        let to = link.1.0;
         world.note(format!("network: {from} reaches {to}: {}", !cut || ends));
         if ends {
             return;

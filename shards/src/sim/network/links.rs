@@ -107,7 +107,8 @@ impl Links {
     /// The time that a packet takes: usually 20 to 200 µs, rarely some milliseconds.
     pub(crate) fn latency_ns(&self, world: &WorldState, link: Link) -> u64 {
         let drawn = world.draw(RandomStream::Network);
-        let (kind, rest) = (drawn % 1_000, drawn >> 32);
+        let kind = drawn % 1_000;
+        let rest = drawn >> 32;
         let usual_ns = match kind {
             _ if link.0 == link.1 => 5_000 + rest % 45_000,
             0..5 => 2_000_000 + rest % 18_000_000,

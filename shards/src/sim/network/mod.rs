@@ -298,7 +298,8 @@ impl Network {
             let Some(attempt) = state.attempts.get(&number) else {
                 return;
             };
-            let (place, to) = (attempt.place, attempt.to);
+            let place = attempt.place;
+            let to = attempt.to;
             let target = Network::host_at(world, place.host, to);
             let link = (place.host, target.unwrap_or(place.host));
             let path = state.links.path(link);

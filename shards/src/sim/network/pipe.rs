@@ -276,7 +276,8 @@ mod tests {
         // resets the timeout.
         let mut pipe = Pipe::new(8);
         pipe.push(bytes("abc"), 0);
-        let (mut now_ns, mut waits) = (0, Vec::new());
+        let mut now_ns = 0;
+        let mut waits = Vec::new();
         for _ in 0..12 {
             let pumped = pipe.pump(now_ns, CLOSED);
             assert!(!pumped.arrived && !pumped.gave_up);

@@ -258,7 +258,8 @@ impl SimStream {
 
     fn poll_read(&self, cx: &mut Context<'_>, buf: &mut BufMut) -> Poll<io::Result<usize>> {
         let world = self.world()?;
-        let (id, side) = (self.0.id, self.0.side);
+        let id = self.0.id;
+        let side = self.0.side;
         let outcome = world
             .network
             .step(&world, id, |state, connection, effects| {
@@ -308,7 +309,8 @@ impl SimStream {
 
     fn poll_write(&self, cx: &mut Context<'_>, bytes: &Buf) -> Poll<io::Result<usize>> {
         let world = self.world()?;
-        let (id, side) = (self.0.id, self.0.side);
+        let id = self.0.id;
+        let side = self.0.side;
         let outcome = world
             .network
             .step(&world, id, |state, connection, effects| {
@@ -330,7 +332,8 @@ impl SimStream {
 
     pub(crate) fn shutdown(&self) {
         let Ok(world) = self.world() else { return };
-        let (id, side) = (self.0.id, self.0.side);
+        let id = self.0.id;
+        let side = self.0.side;
         world
             .network
             .step(&world, id, |state, connection, effects| {

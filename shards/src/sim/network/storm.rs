@@ -77,7 +77,8 @@ async fn read_numbered(stream: Stream, ledger: Ledger) {
 /// Adds a fault that ends by itself or when everything is healed. The seed decides which kinds
 /// occur.
 fn bend(world: &World, kinds: u64, (one, other): (HostId, HostId)) {
-    let (network, kind) = (world.network(), world.below(RandomStream::Faults, 10));
+    let network = world.network();
+    let kind = world.below(RandomStream::Faults, 10);
     let some = world.below(RandomStream::Faults, 1_000);
     match kind {
         _ if kinds & (1 << kind) == 0 => network.heal(one, other),
@@ -138,7 +139,8 @@ fn storm(seed: u64) -> Report<Vec<TransferOutcome>> {
             let writing = write_numbered(world.clone(), number, Rc::clone(&ledger));
             world.spawn_on(hosts.1, writing).detach();
         }
-        let (kinds, start) = (world.draw(RandomStream::Faults), now());
+        let kinds = world.draw(RandomStream::Faults);
+        let start = now();
         while start.elapsed() < STORM {
             sleep(Duration::from_millis(
                 world.below(RandomStream::Faults, 3_000),
@@ -165,7 +167,8 @@ fn whatever_the_faults_bytes_are_a_prefix_in_order_and_whole_after_healing() {
     // Proves what TCP promises under every fault: no byte is lost mid-stream, duplicated or
     // reordered. Once the network heals, all bytes arrive unless the connection was ended. A seed
     // repeats its run.
-    let (mut whole, mut cut) = (0, 0);
+    let mut whole = 0;
+    let mut cut = 0;
     for seed in 0..200 {
         let report = storm(seed);
         let carried = report.result.as_ref().unwrap_or_else(|failure| {

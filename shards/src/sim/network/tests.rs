@@ -120,7 +120,8 @@ fn sockets_carry_many_slices_and_the_end() {
         })
     };
     for seed in 0..20 {
-        let (first, second) = (carried(seed), carried(seed));
+        let first = carried(seed);
+        let second = carried(seed);
         assert_eq!(first.result, Ok(1_000_000), "seed {seed}");
         assert_eq!(first.trace_hash, second.trace_hash, "seed {seed}");
     }
@@ -263,7 +264,8 @@ fn both_ends_learn_how_the_other_closed() {
             assert_eq!(read_some(&server).await.unwrap(), []);
 
             let (client, server) = connected(&world, hosts).await;
-            let (reads, writes) = (client.clone(), client.clone());
+            let reads = client.clone();
+            let writes = client.clone();
             let reading = world.spawn_on(hosts.1, async move { read_some(&reads).await });
             let writing = world.spawn_on(
                 hosts.1,
@@ -284,9 +286,11 @@ fn both_ends_learn_how_the_other_closed() {
 fn a_killed_process_leaves_an_end_or_a_reset() {
     // Proves that the peer of a killed process reads a prefix of the written bytes, and then either
     // the end of the stream or a reset. Both outcomes occur across the seeds.
-    let (ends, resets) = (Rc::new(Cell::new(0)), Rc::new(Cell::new(0)));
+    let ends = Rc::new(Cell::new(0));
+    let resets = Rc::new(Cell::new(0));
     for seed in 0..40 {
-        let (ends, resets) = (Rc::clone(&ends), Rc::clone(&resets));
+        let ends = Rc::clone(&ends);
+        let resets = Rc::clone(&resets);
         passes(seed, |world| async move {
             let hosts = two_hosts(&world);
             let (client, server) = connected(&world, hosts).await;

@@ -137,7 +137,8 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
         let controller = Rc::new(Controller::default());
         let cores = Rc::new(Cores::default());
         let loops = {
-            let (controller, cores) = (Rc::clone(&controller), Rc::clone(&cores));
+            let controller = Rc::clone(&controller);
+            let cores = Rc::clone(&cores);
             spawn(async move {
                 controller
                     .run(
@@ -154,7 +155,8 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
         };
         let asks: Vec<_> = (0..200_u16)
             .map(|number| {
-                let (controller, cores) = (Rc::clone(&controller), Rc::clone(&cores));
+                let controller = Rc::clone(&controller);
+                let cores = Rc::clone(&cores);
                 spawn(async move {
                     let decision = controller.submit(create(number / 2, 4), file()).await;
                     if let Ok(delta) = &decision {
@@ -196,7 +198,8 @@ fn a_standalone_node_keeps_no_committed_delta_in_memory() {
         let OpenedLog {
             mut image, mut log, ..
         } = opened(&dir).await;
-        let (controller, cores) = (Rc::new(Controller::default()), Rc::new(Cores::default()));
+        let controller = Rc::new(Controller::default());
+        let cores = Rc::new(Cores::default());
         // These take more than one log file.
         for number in 0..40 {
             let caller = Rc::clone(&controller);

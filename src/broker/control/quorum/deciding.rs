@@ -212,7 +212,8 @@ impl Quorum {
         let Some((command, range)) = next.and_then(|it| it.walks.next(&it.image, count)) else {
             return false;
         };
-        let (end, file) = (range.end, self.handle.file().clone());
+        let end = range.end;
+        let file = self.handle.file().clone();
         let is_decided = self.decide_within(&command, &file, range).is_ok();
         if let Some(leading) = self.leading.as_mut().filter(|_| is_decided) {
             leading.walks.decided(&leading.image, end);

@@ -209,7 +209,8 @@ fn log_nodes(before: &Image, delta: &Delta) {
 /// Logs what is new in the list of the voters, or in that of the observers.
 fn log_members(before: &Image, members: &[Member], are_voters: bool) {
     for member in members {
-        let (node, address) = (member.node.0, &*member.address);
+        let node = member.node.0;
+        let address = &*member.address;
         let Some(old) = before.members().find(|old| old.raft_id == member.raft_id) else {
             tracing::info!(node, address, "a node has joined the cluster");
             continue;

@@ -159,7 +159,8 @@ impl MessageGuard {
     /// Takes a heartbeat. It names the last committed entry that this node has confirmed.
     fn hear(&mut self, raft: &mut Raft<Store>, mut message: Message) -> Result<(), HistoryFault> {
         let log = &raft.raft_log;
-        let (confirmed, last) = (message.commit, log.last_index());
+        let confirmed = message.commit;
+        let last = log.last_index();
         let rejection = Message {
             msg_type: MessageType::MsgAppendResponse,
             to: message.from,
@@ -220,7 +221,8 @@ fn pass(raft: &mut Raft<Store>, message: Message) {
 
 /// Takes a node's answer to entries, as the controller.
 fn note_progress(raft: &mut Raft<Store>, answer: Message) -> Result<(), HistoryFault> {
-    let (is_current, last) = (answer.term == raft.term, raft.raft_log.last_index());
+    let is_current = answer.term == raft.term;
+    let last = raft.raft_log.last_index();
     if is_current && answer.index > last {
         return Err(HistoryFault::Malformed);
     }

@@ -184,7 +184,8 @@ impl QuorumHandle {
 
     /// The partitions with a replica in this lane of this node.
     pub fn own_replicas(&self, lane: u16) -> Vec<PartitionKey> {
-        let (image, mut keys) = (self.image.borrow(), Vec::new());
+        let image = self.image.borrow();
+        let mut keys = Vec::new();
         for topic in image.topics() {
             let places = (0..).zip(&topic.partitions);
             let own = places.filter(|(_, place)| place.lane_on(self.own.node) == Some(lane));

@@ -112,7 +112,8 @@ impl History {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(());
         };
-        let (log, before) = (&raft.raft_log, first.index - 1);
+        let log = &raft.raft_log;
+        let before = first.index - 1;
         let kept = self.newest.take();
         let kept =
             kept.filter(|(image, term)| image.index().0 == before && log.match_term(before, *term));
@@ -135,7 +136,8 @@ impl History {
 
 /// The index of a message's last entry. `None` unless its entries follow each other.
 fn last_index(message: &Message) -> Option<u64> {
-    let (mut index, mut term) = (message.index, message.log_term);
+    let mut index = message.index;
+    let mut term = message.log_term;
     // Raft finds term 0 at every index that it does not have.
     if (index == 0) != (term == 0) {
         return None;

@@ -137,7 +137,8 @@ impl ControllerState {
     /// The command that records the length of this controller's leases, if that is due. A shorter
     /// one must wait until the leases of earlier controllers have ended.
     pub(super) fn record_lease(&self) -> Option<Command> {
-        let ((began, own), recorded) = (self.began, self.image.longest_lease()?);
+        let (began, own) = self.began;
+        let recorded = self.image.longest_lease()?;
         let is_due = own > recorded || (own < recorded && began.elapsed() >= recorded);
         is_due.then(|| LongestLease::of(own).into())
     }

@@ -108,7 +108,8 @@ fn snapshot(bytes: &mut Bytes<'_>) -> Option<Snapshot> {
     let at = snapshot.mut_metadata();
     at.term = bytes.u64()?;
     at.index = bytes.u64()?;
-    let (voters, observers) = (bytes.many(Bytes::u64)?, bytes.many(Bytes::u64)?);
+    let voters = bytes.many(Bytes::u64)?;
+    let observers = bytes.many(Bytes::u64)?;
     at.set_conf_state(ConfState::from((voters, observers)));
     snapshot.data = bytes.bytes()?.to_vec().into();
     Some(snapshot)

@@ -33,7 +33,8 @@ fn float(value: u64) -> f64 {
 /// Counts the offline partitions that cache, or did at their crash. While the last complete replica
 /// is away, no record says that they wait, because only that replica knows of its crash.
 fn awaiting_replicas(image: &Image) -> u64 {
-    let (awaited, mut count) = (image.table::<AwaitedLogs>(), 0);
+    let awaited = image.table::<AwaitedLogs>();
+    let mut count = 0;
     for topic in image.topics() {
         for (index, place) in (0_i32..).zip(&topic.partitions) {
             let caches =
@@ -75,7 +76,8 @@ impl QuorumReport {
             return;
         }
         (self.counted, self.next_count) = (Some(image.index()), now() + COUNT_EVERY);
-        let (mut offline, mut out_of_sync) = (0, 0);
+        let mut offline = 0;
+        let mut out_of_sync = 0;
         for place in image.topics().flat_map(|topic| &topic.partitions) {
             offline += u64::from(!image.is_led(place));
             let has_replica = place.lane_on(self.node).is_some();

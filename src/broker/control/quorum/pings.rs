@@ -59,7 +59,8 @@ impl QuorumHandle {
         let reporting = async {
             loop {
                 sleep(PING_EVERY).await;
-                let (node, unreached) = (self.own.node, self.links.borrow().unreached());
+                let node = self.own.node;
+                let unreached = self.links.borrow().unreached();
                 if self.image.borrow().unreached_by(node) != unreached && self.session.has_lease() {
                     // After a refusal, the next look reports again.
                     let _ = self.submit(ReportLinks { node, unreached }.into()).await;

@@ -30,7 +30,8 @@ impl OpenPolls {
     /// Follows a delta that the image has absorbed, and logs what elections have given up.
     pub(super) fn absorbed(&mut self, image: &Image, delta: &Delta) {
         for edit in delta.edits::<LogPoll>() {
-            let (key, poll) = (edit.key, edit.record.as_ref());
+            let key = edit.key;
+            let poll = edit.record.as_ref();
             if let Some(poll) = poll.filter(|poll| poll.winner.is_none()) {
                 if poll.logs.is_empty() {
                     self.since.insert(key, now());

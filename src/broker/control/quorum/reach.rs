@@ -35,7 +35,8 @@ impl QuorumHandle {
         if !depends_on_dns(&self.own.address) || self.image.borrow().version() < THIRD_VERSION {
             return;
         }
-        let (began, mut logged) = (now(), String::new());
+        let began = now();
+        let mut logged = String::new();
         while !self.has_left() && !self.holds_up_partitions() {
             let nodes = self.nodes_without_a_way_here().await.join(", ");
             if nodes.is_empty() {

@@ -63,7 +63,8 @@ impl Rebalancer {
     pub fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
         let state = image.auto_rebalance().cloned().unwrap_or_default();
         let settings: ClusterConfig = file.layers(image).resolve();
-        let (usage, weighs) = (self.usage.take(), image.version() >= FOURTH_VERSION);
+        let usage = self.usage.take();
+        let weighs = image.version() >= FOURTH_VERSION;
         let mut note = NoteRebalance {
             is_due: state.is_due && settings.auto_rebalance.unwrap_or(state.is_default),
             moving: state.moving.clone(),
@@ -162,7 +163,8 @@ impl Rebalancer {
         let planned = found.layout.rebalanced(STEPS_MAX);
         self.waiting = planned.iter().map(|it| found.reassignment(it)).collect();
         let bytes = planned.iter().map(|it| found.layout.bytes_to_copy(it));
-        let (partitions, bytes) = (planned.len(), bytes.fold(0, u64::saturating_add));
+        let partitions = planned.len();
+        let bytes = bytes.fold(0, u64::saturating_add);
         match (partitions, is_after_join) {
             (0, true) if !is_catching_up => tracing::info!("the cluster is rebalanced"),
             (0, _) => {}
@@ -195,7 +197,9 @@ fn begin(
             moving.len() < MOVING_MAX || moving.contains(&(next.key.topic, next.key.index))
         })
     {
-        let (key, id, index) = (planned.key, planned.key.topic, planned.key.index);
+        let key = planned.key;
+        let id = planned.key.topic;
+        let index = planned.key.index;
         if !image
             .place(key)
             .is_some_and(|it| it.replicas == planned.from && is_ready(key, it))
@@ -281,7 +285,8 @@ mod tests {
         }
 
         fn absorb(&mut self, changes: Vec<Change>) {
-            let (after, index) = (self.image.index(), self.image.index().next());
+            let after = self.image.index();
+            let index = self.image.index().next();
             self.image.absorb(&Delta {
                 after,
                 index,

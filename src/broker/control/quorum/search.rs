@@ -57,7 +57,8 @@ impl QuorumHandle {
         seeds: Vec<String>,
         health: Arc<Health>,
     ) -> SearchEnd {
-        let (mut was_member, mut rounds) = (self.is_member(), 0);
+        let mut was_member = self.is_member();
+        let mut rounds = 0;
         loop {
             sleep(CALL_EVERY).await;
             health.set_other_cluster(self.callers.other_cluster());

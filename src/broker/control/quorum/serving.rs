@@ -204,8 +204,10 @@ impl QuorumHandle {
                 .granted(Grant::take(&mut bytes)?, QuorumState::take(&mut bytes)?),
             PING | PONG => self.take_ping(kind, Ping::take(&mut bytes)?),
             SUBMIT => {
-                let (ticket, from) = (bytes.u64()?, bytes.text()?);
-                let (command, file) = (Command::take(&mut bytes)?, NodeFile::take(&mut bytes)?);
+                let ticket = bytes.u64()?;
+                let from = bytes.text()?;
+                let command = Command::take(&mut bytes)?;
+                let file = NodeFile::take(&mut bytes)?;
                 spawn(Rc::clone(self).decide_for(from, ticket, command, file)).detach();
             }
             DECIDED => self.forwarded.take_answer(&mut bytes)?,

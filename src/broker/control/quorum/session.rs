@@ -97,13 +97,15 @@ impl QuorumHandle {
     /// Sends heartbeats and renews the lease, for as long as this start of the node is the
     /// registered one. A core that is stuck holds up the heartbeats, so that others take over.
     pub async fn keep_beating(&self, cores: &impl Leaseholder, incarnation: u64) {
-        let (session, every) = (&self.session, self.rules.heartbeat_every);
+        let session = &self.session;
+        let every = self.rules.heartbeat_every;
         let mut was_cut_off = true;
         while let Some(broker_epoch) = self.broker_epoch(incarnation)
             && !self.has_left()
         {
             self.network().forget_unused();
-            let (sent, granted) = (now(), session.was_granted.notified());
+            let sent = now();
+            let granted = session.was_granted.notified();
             session.broker_epoch.set(broker_epoch);
             session.sent.set(sent.since_start());
             let heartbeat = Heartbeat {

@@ -17,7 +17,8 @@ pub(super) const RESTART_WAIT: Duration = Duration::from_secs(5);
 
 /// Starts the voter from its disk.
 pub(super) async fn start() -> Quorum {
-    let (dir, bytes) = (Path::new("/metadata"), 64 << 10);
+    let dir = Path::new("/metadata");
+    let bytes = 64 << 10;
     let voters = (0..3).map(|node| Member {
         raft_id: u64::from(node) + 1,
         node: NodeId(node),
@@ -271,7 +272,8 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
             absorb(state, delta.changes);
             assert_eq!(state.record_lease(), None);
         };
-        let (short, long) = (Duration::from_secs(1), Duration::from_secs(10));
+        let short = Duration::from_secs(1);
+        let long = Duration::from_secs(10);
         let mut first = ControllerState::new(1, Image::default(), long);
         assert_eq!(first.record_lease(), None, "version 1 has no such record");
         let registration = streambus_metadata::Registration {
@@ -301,14 +303,16 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
 fn a_fence_goes_before_other_walks_and_a_balance_waits_for_news() {
     let mut image = Image::default();
     let absorb = |image: &mut Image, changes| {
-        let (after, index) = (image.index(), image.index().next());
+        let after = image.index();
+        let index = image.index().next();
         image.absorb(&Delta {
             after,
             index,
             changes,
         });
     };
-    let (serving, fenced) = (NodeId(0), NodeId(1));
+    let serving = NodeId(0);
+    let fenced = NodeId(1);
     for node in [serving, fenced] {
         let registration = streambus_metadata::Registration {
             cores: 1,
@@ -363,7 +367,8 @@ fn a_fence_goes_before_other_walks_and_a_balance_waits_for_news() {
         walks.decided(&image, range.end);
     }
     walks.add(Command::BalanceLeaders, &image);
-    let (node, is_fenced) = (fenced, false);
+    let node = fenced;
+    let is_fenced = false;
     absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
     assert_eq!(walks.next(&image, 2), None, "the node is back");
     walks.add(Command::BalanceLeaders, &image);

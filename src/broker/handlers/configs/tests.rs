@@ -292,7 +292,6 @@ fn what_has_no_settings_is_refused() {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn bad_edits_are_refused_and_change_nothing() {
     // Proves Kafka's codes and sentences, and that validate_only judges alike.
     run_alone(async {

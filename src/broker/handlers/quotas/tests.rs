@@ -119,7 +119,8 @@ fn wrong_quotas_change_nothing() {
 
 #[test]
 fn an_address_has_one_spelling_and_a_whole_rate_of_connections() {
-    let (host, key) = (TestHost::new(&[]), "connection_creation_rate");
+    let host = TestHost::new(&[]);
+    let key = "connection_creation_rate";
     assert_ne!(alter(&host, &["ip"], &[(key, 5.0)], false), [0]);
     host.finalize();
     assert_eq!(

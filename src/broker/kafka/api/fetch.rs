@@ -182,7 +182,8 @@ pub(crate) async fn fetch(
         }
     };
     let figures = &call.metrics().fetch;
-    let (parse, mut waited) = (began.elapsed(), Duration::ZERO);
+    let parse = began.elapsed();
+    let mut waited = Duration::ZERO;
     figures.parse_ns.record(nanos(parse));
     let (keys, mut outcomes) = read_enough(call, &mut scope, &asked, &mut waited).await;
     for outcome in &mut outcomes {
@@ -345,7 +346,8 @@ async fn read_once(
     if read.len() == keys.len() {
         return read;
     }
-    let (mut read, mut steps) = (read.into_iter(), Steps::default());
+    let mut read = read.into_iter();
+    let mut steps = Steps::default();
     let mut outcomes = Vec::with_capacity(keys.len());
     for key in keys {
         steps.next().await;
@@ -528,7 +530,8 @@ async fn answer(
             topics.push((&wanted.topic, partitions, Vec::new()));
             topics.len() - 1
         });
-        let (topic, index) = (&wanted.topic, wanted.index);
+        let topic = &wanted.topic;
+        let index = wanted.index;
         topics[place].1.push(PartitionData {
             current_leader: leader(&mut leaders, call.version, outcome.error, (topic, index)),
             partition_index: wanted.index,

@@ -103,7 +103,9 @@ pub(crate) async fn produce(
         all_taken(&topics, |item| refusals.get(&item).copied())?;
         return Ok(Answer::Nothing);
     }
-    let (call, frame_bytes, hops) = (call.clone(), frame.len(), appending.leaves_core());
+    let call = call.clone();
+    let frame_bytes = frame.len();
+    let hops = appending.leaves_core();
     let committing = if hops {
         let committed = appending.committed_in_stages();
         PendingCommit::Remote(call.in_flight().see_through(frame.len(), committed))
@@ -257,7 +259,8 @@ async fn places(
     request: &ProduceRequest<'_>,
 ) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), RequestTooLarge> {
     let mut memory = call.memory;
-    let (acks, connection) = (acks(request), call.conn.key());
+    let acks = acks(request);
+    let connection = call.conn.key();
     let writer = request.transactional_id.as_deref();
     let writer = writer.map(|id| call.transactional_writer(id)).transpose();
     let mut topics = Vec::with_capacity(request.topic_data.len());

@@ -72,7 +72,8 @@ pub(crate) async fn serve(
     mut request: ShareRequest,
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
-    let (mut reply_to, mut waited) = (reply_to.in_turn(), Duration::ZERO);
+    let mut reply_to = reply_to.in_turn();
+    let mut waited = Duration::ZERO;
     let is_fetch = request.is_fetch;
     let result = handle(call, &mut request, &mut waited).await;
     // A refused request still has its partitions.
@@ -127,7 +128,8 @@ async fn acquire(
     entries: &mut [ShareEntry],
     request: &ShareRequest,
 ) -> Duration {
-    let (demand, mut waited) = (request.demand, Duration::ZERO);
+    let demand = request.demand;
+    let mut waited = Duration::ZERO;
     let arrived = now();
     let mut deadline = arrived + demand.wait;
     // Records that are acquired can't wait for more.
@@ -232,7 +234,8 @@ async fn entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<Shar
         last_error: ErrorCode::None,
         outcome: ShareOutcome::default(),
     };
-    let (mut entries, mut steps) = (Vec::new(), Steps::default());
+    let mut entries = Vec::new();
+    let mut steps = Steps::default();
     for (key, acknowledgements) in std::mem::take(&mut request.named) {
         steps.next().await;
         let mut named = entry(key, true);
@@ -242,7 +245,8 @@ async fn entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<Shar
         }
         entries.push(named);
     }
-    let (named, is_final) = (entries.len(), session.is_closed());
+    let named = entries.len();
+    let is_final = session.is_closed();
     if !request.is_fetch && !is_final {
         return entries;
     }
@@ -287,7 +291,9 @@ async fn exchange(
         .bytes_max
         .min(answer_bytes_max(call))
         .min(RESPONSE_BYTES_MAX);
-    let (mut asked, mut items, mut steps) = (Vec::new(), Vec::new(), Steps::default());
+    let mut asked = Vec::new();
+    let mut items = Vec::new();
+    let mut steps = Steps::default();
     for entry in entries {
         steps.next().await;
         let resolved = call.resolve_share(entry.key);

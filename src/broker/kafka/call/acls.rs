@@ -23,7 +23,9 @@ impl<H: Host> Call<H> {
             self.is_cleared || !self.is_restricted(),
             "ACLs are not for everybody"
         );
-        let (mut found, mut steps, mut nameless) = (BTreeSet::new(), Steps::default(), Vec::new());
+        let mut found = BTreeSet::new();
+        let mut steps = Steps::default();
+        let mut nameless = Vec::new();
         for filter in filters {
             let Some(resources) = filter.resources() else {
                 nameless.push(filter);
@@ -167,7 +169,8 @@ mod tests {
 
     #[test]
     fn a_search_finds_what_a_comparison_with_all_acls_finds() {
-        let ((host, acls), filters) = (host(10), filters());
+        let (host, acls) = host(10);
+        let filters = filters();
         for some in filters.chunks(1).chain(filters.chunks(7)) {
             let mut expected = acls.clone();
             expected.retain(|acl| some.iter().any(|one| one.selects_in_request(acl)));

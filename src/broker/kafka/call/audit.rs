@@ -155,8 +155,10 @@ impl<H: Host> Call<H> {
         let Some(audit) = audit.filter(|_| !is_allowed || logs_grants()) else {
             return Ok(());
         };
-        let (operation, (kind, name)) = (operation.in_acls(), resource.in_acls());
-        let (what, name) = ((is_allowed, operation, kind), short(name));
+        let operation = operation.in_acls();
+        let (kind, name) = resource.in_acls();
+        let what = (is_allowed, operation, kind);
+        let name = short(name);
         if audit.has_logged(what, name, QUIET_AFTER[usize::from(is_allowed)]) {
             return Ok(());
         }

@@ -23,7 +23,8 @@ impl Call {
         }
         let address = address.parse().map_err(|_| ErrorCode::InvalidRequest)?;
         let port = u16::try_from(port).map_err(|_| ErrorCode::InvalidRequest)?;
-        let (view, peer) = (self.conn.view.clone(), SocketAddr::new(address, port));
+        let view = self.conn.view.clone();
+        let peer = SocketAddr::new(address, port);
         let user = Principal::user(user).within(self.conn.principal.tenant());
         let conn = self.broker.conn(view, peer, user);
         conn.set_client_id(Some(&self.conn.client_id()));
@@ -51,7 +52,8 @@ impl Call {
     /// Logs a change that a service has made.
     pub fn log_change(&self, resource: ResourceName<'_>, mut fields: Value) {
         fields["api"] = self.memory.api().info().name.into();
-        let (user, fields) = (self.conn.principal.name(), with_resource(fields, resource));
+        let user = self.conn.principal.name();
+        let fields = with_resource(fields, resource);
         self.log("change", Some(user), true, fields);
     }
 }

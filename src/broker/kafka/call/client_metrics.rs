@@ -21,7 +21,8 @@ impl Call {
         look: impl FnOnce(&MetricsOrder<'_>) -> T,
     ) -> T {
         let all = self.broker.subscriptions.current(&self.broker.shard).await;
-        let (client, mut order) = (self.labels(instance_id), MetricsOrder(Vec::new()));
+        let client = self.labels(instance_id);
+        let mut order = MetricsOrder(Vec::new());
         for (_, subscription) in all.iter().map(|it| &**it) {
             if subscription.selects(&client) {
                 order.0.push(subscription);
@@ -32,7 +33,8 @@ impl Call {
     }
 
     fn labels(&self, instance_id: TopicId) -> ClientLabels {
-        let (library, peer) = (self.conn.library(), self.conn.peer);
+        let library = self.conn.library();
+        let peer = self.conn.peer;
         ClientLabels {
             values: [
                 instance_id.to_string(),

@@ -69,7 +69,8 @@ impl<'a> ClusterFacts<'a> {
     /// What the last unclean election of a partition has given up, or nothing if it asked no
     /// replica. `None` while it waits for their answers.
     pub fn election_account(self, topic: &Topic, index: i32) -> Option<String> {
-        let (topic, image) = (topic.id, self.image);
+        let topic = topic.id;
+        let image = self.image;
         let key = PartitionKey { topic, index };
         let account = LogPoll::account(image, key);
         LogPoll::of(image, key)
@@ -94,7 +95,8 @@ impl<'a> ClusterFacts<'a> {
 
     /// The broker and the number of replicas of each lane on the disk at this position.
     pub fn own_lanes(self, disk: usize) -> Vec<(BrokerId, usize)> {
-        let (node, routing) = (self.image.node(), self.routing());
+        let node = self.image.node();
+        let routing = self.routing();
         let lanes = (0_u16..).zip(self.image.lane_partitions(node));
         let own = lanes.filter(|(lane, _)| usize::from(self.disk_of(*lane)) == disk);
         own.map(|(lane, count)| (routing.broker_of(node, lane), *count))
@@ -103,13 +105,11 @@ impl<'a> ClusterFacts<'a> {
 
     /// The position of the disk with this node's replica, and of the one that it moves to, or -1.
     pub fn own_replica(self, topic: &Topic, index: i32) -> Option<(i16, i16)> {
-        let (node, key) = (
-            self.image.node(),
-            PartitionKey {
-                topic: topic.id,
-                index,
-            },
-        );
+        let node = self.image.node();
+        let key = PartitionKey {
+            topic: topic.id,
+            index,
+        };
         let lane = self.image.place(key)?.lane_on(node)?;
         let next = self.image.core_move(key, node);
         Some((
@@ -127,7 +127,8 @@ impl<'a> ClusterFacts<'a> {
 
     /// The state of a directory of this node, and whether it is cordoned.
     pub fn own_disk(self, path: &str) -> (DiskState, bool) {
-        let (image, node) = (self.image, self.image.node());
+        let image = self.image;
+        let node = self.image.node();
         let state = image
             .disks(node)
             .and_then(|it| Some(it.disks[it.position(path)?].state));

@@ -57,7 +57,8 @@ impl Call {
             return Ok(());
         }
         let name = format!("User:{owner}");
-        let (operation, resource) = (Operation::CreateTokens, ResourceName::User(&name));
+        let operation = Operation::CreateTokens;
+        let resource = ResourceName::User(&name);
         // No ACL makes somebody a user of another tenant.
         let is_foreign = self.conn.tenant.is_none()
             && self.broker.image(|image| image.split_user(owner).is_some());
@@ -81,8 +82,10 @@ impl Call {
         lifetime_ms: i64,
     ) -> Result<CreateToken, ErrorCode> {
         self.authorize_owner(owner)?;
-        let (user, settings) = (&self.conn.principal, &self.config().security);
-        let (id, now_ms) = (random_text()[..ID_BYTES].to_owned(), self.broker.now_ms());
+        let user = &self.conn.principal;
+        let settings = &self.config().security;
+        let id = random_text()[..ID_BYTES].to_owned();
+        let now_ms = self.broker.now_ms();
         let lifetime_ms = granted_ms(lifetime_ms, settings.delegation_token_lifetime_ms);
         let token = DelegationToken {
             tenant: user.tenant().map(str::to_owned),
@@ -129,7 +132,8 @@ impl Call {
             found = self.token_by_secret(hmac);
         }
         let (id, token) = found.ok_or(ErrorCode::DelegationTokenNotFound)?;
-        let (user, now_ms) = (self.conn.principal.name().to_owned(), self.broker.now_ms());
+        let user = self.conn.principal.name().to_owned();
+        let now_ms = self.broker.now_ms();
         let expiry_ms = token.expiry_after(now_ms, period_ms.max(0));
         let details = json!({"owner": short(&token.owner), "expiry_ms": expiry_ms});
         let command = SetTokenExpiry {

@@ -79,7 +79,8 @@ impl<H: Host> Call<H> {
     }
 
     fn offsets_of(&self, commit: &OffsetCommitRequest<'_>) -> Value {
-        let (mut offsets, mut count) = (Vec::new(), 0);
+        let mut offsets = Vec::new();
+        let mut count = 0;
         for topic in &commit.topics {
             count += topic.partitions.len();
             for one in topic.partitions.iter().take(OFFSETS_MAX - offsets.len()) {
@@ -95,7 +96,8 @@ impl<H: Host> Call<H> {
 }
 
 fn starts_of(import: &ImportShareProgressRequest<'_>) -> Value {
-    let (mut offsets, mut count) = (Vec::new(), 0);
+    let mut offsets = Vec::new();
+    let mut count = 0;
     for topic in &import.topics {
         count += topic.partitions.len();
         for one in topic.partitions.iter().take(OFFSETS_MAX - offsets.len()) {

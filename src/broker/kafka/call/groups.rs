@@ -72,7 +72,8 @@ impl Call {
         }
         self.authorize(operation(request), Group(group))?;
         let change = self.begin_group_change(group, request)?;
-        let (mut answer, mut denial) = (None, ErrorCode::None);
+        let mut answer = None;
+        let mut denial = ErrorCode::None;
         // A member may wait for the others for minutes.
         let revoked = async {
             while denial == ErrorCode::None {

@@ -98,7 +98,8 @@ impl<H: Host> Call<H> {
             "users are not for everybody"
         );
         self.broker.image(|image| {
-            let (stored, own) = (self.stored_name(name), self.conn.principal.tenant());
+            let stored = self.stored_name(name);
+            let own = self.conn.principal.tenant();
             let tenant_of = |user: &str| image.split_user(user).map(|(id, _)| id.to_owned());
             // An operator who names a tenant's user gets it in any case.
             let sees_all = self.sees_all_tenants() || !is_next && self.is_operator();
@@ -122,7 +123,8 @@ impl<H: Host> Call<H> {
 impl Call {
     /// Takes the next message of the exchange in progress. `None` if there is no such exchange.
     pub async fn authenticate(&self, session: &SaslSession, message: &[u8]) -> Option<SaslReply> {
-        let (began, (mechanism, exchange)) = (now(), session.exchange.take()?);
+        let began = now();
+        let (mechanism, exchange) = session.exchange.take()?;
         let outcome = match self.step(exchange, message).await {
             Ok((next, reply)) => {
                 session.exchange.replace(Some((mechanism, next)));
@@ -201,10 +203,8 @@ impl Call {
         exchange: Exchange,
         message: &[u8],
     ) -> Result<(Exchange, Vec<u8>), Result<Success, Failure>> {
-        let (security, now_ms) = (
-            &self.broker.guard.security,
-            self.broker.shard.clock.late_ms(),
-        );
+        let security = &self.broker.guard.security;
+        let now_ms = self.broker.shard.clock.late_ms();
         let mut step = self.broker.image(|image| {
             let users = KnownUsers(image, self.bound_tenant());
             exchange.step(message, security, &users, now_ms)
@@ -214,7 +214,8 @@ impl Call {
                 Step::Reply(next, reply) => return Ok((next, reply)),
                 Step::Done(outcome) => return Err(outcome),
                 Step::Slow(work) => off_core(work).await.unwrap_or_else(|busy| {
-                    let (user, reason) = (None, busy.to_string());
+                    let user = None;
+                    let reason = busy.to_string();
                     Step::Done(Err(Failure { user, reason }))
                 }),
             };

@@ -92,7 +92,8 @@ pub struct Call<H = Broker> {
 
 impl<H> Clone for Call<H> {
     fn clone(&self) -> Call<H> {
-        let (broker, conn) = (Rc::clone(&self.broker), Rc::clone(&self.conn));
+        let broker = Rc::clone(&self.broker);
+        let conn = Rc::clone(&self.conn);
         Call {
             broker,
             conn,

@@ -188,14 +188,10 @@ impl Call {
     /// Why the tenant may store no more. It does not count as a refusal.
     pub fn storage_refusal(&self) -> Option<String> {
         let (account, quotas) = self.conn.quotas.with(|it| it.tenant.clone())??;
-        let (limit, used) = (
-            quotas.limit(Quota::StoredBytes)?,
-            account.used(Count::StoredBytes),
-        );
-        let (id, remedy) = (
-            self.conn.principal.tenant()?,
-            "delete records, topics or subjects",
-        );
+        let limit = quotas.limit(Quota::StoredBytes)?;
+        let used = account.used(Count::StoredBytes);
+        let id = self.conn.principal.tenant()?;
+        let remedy = "delete records, topics or subjects";
         (used >= limit).then(|| Quota::StoredBytes.refusal(id, limit, used, remedy))
     }
 
@@ -259,7 +255,8 @@ impl Call {
     /// Pays for the records of batches, and counts them as stored until the next census.
     pub fn pay_batches(&self, items: &[AppendItem]) {
         self.conn.quotas.with(|metering| {
-            let (mut records, mut bytes) = (0, 0);
+            let mut records = 0;
+            let mut bytes = 0;
             for item in items {
                 if let Ok((batch, _)) = BatchView::split_first(&item.records) {
                     records += u64::try_from(batch.record_count()).unwrap_or(0);

@@ -175,7 +175,8 @@ impl<H: Host> Call<H> {
         resource: fn(&T) -> ResourceName<'_>,
         own: impl Fn(T, String) -> T,
     ) -> Vec<T> {
-        let (mut seen, mut steps) = (Vec::new(), Steps::default());
+        let mut seen = Vec::new();
+        let mut steps = Steps::default();
         let sees_all = self.sees_all_tenants();
         for mut one in all {
             steps.next().await;

@@ -128,7 +128,8 @@ impl Call {
             ..one
         };
         let seen = self.visible(listed, |one| TransactionalId(&one.transactional_id), own);
-        let (seen, mut steps) = (seen.await, Steps::default());
+        let seen = seen.await;
+        let mut steps = Steps::default();
         let Some(pattern) = pattern else {
             return Ok(seen);
         };

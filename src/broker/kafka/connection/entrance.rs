@@ -242,7 +242,9 @@ pub(super) fn watch_tenant(
     if let Some((rights, tenant)) = &counted {
         rights.count_connection(tenant.id(), 1);
     }
-    let (broker, conn, socket) = (Rc::clone(broker), Rc::clone(conn), socket.clone());
+    let broker = Rc::clone(broker);
+    let conn = Rc::clone(conn);
+    let socket = socket.clone();
     let closing = spawn(async move {
         let reason = loop {
             let left = broker.shard.rights.tenant_left();

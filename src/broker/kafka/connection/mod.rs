@@ -257,7 +257,8 @@ async fn read(
             Ok(Answer::Quiet(rest)) => {
                 // This runs in its own task, because it must finish even if the connection ends.
                 // Its bytes count until then.
-                let (shared, stream) = (Rc::clone(shared), reader.stream.clone());
+                let shared = Rc::clone(shared);
+                let stream = reader.stream.clone();
                 let counted = async move {
                     if let Err(refused) = rest.await {
                         shared.refused.replace(Some(refused));

@@ -47,7 +47,8 @@ pub(super) fn pipe() -> (PipeEnd, PipeEnd) {
         signals: Arc::clone(&signals),
         side,
     };
-    let (up, down) = (sync_channel(CHUNKS_MAX), sync_channel(CHUNKS_MAX));
+    let up = sync_channel(CHUNKS_MAX);
+    let down = sync_channel(CHUNKS_MAX);
     (end(0, up.0, down.1), end(1, down.0, up.1))
 }
 
@@ -159,7 +160,8 @@ mod tests {
         assert_eq!(written, CHUNKS_MAX * CHUNK_BYTES);
         assert!(writer.poll_read(cx, &mut [0]).is_pending());
         drop(writer);
-        let (mut read, mut space) = (Vec::new(), vec![0; 10_000]);
+        let mut read = Vec::new();
+        let mut space = vec![0; 10_000];
         while let Poll::Ready(Ok(count @ 1..)) = reader.poll_read(cx, &mut space) {
             read.extend_from_slice(&space[..count]);
         }

@@ -112,7 +112,8 @@ async fn send_in_process(
 ) -> Result<(), SendError> {
     let total: usize = slices.iter().map(|slice| slice.len()).sum();
     let mut progress_deadline = ProgressDeadline::new(limit, WRITE_STEP_BYTES, 0, now());
-    let (mut chunk, mut sent) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut sent = 0;
     for slice in slices {
         let mut rest = &slice[..];
         while !rest.is_empty() {
@@ -145,8 +146,10 @@ async fn send_over_tcp(
     let mut sent = 0;
     let mut progress_deadline: Option<ProgressDeadline> = None;
     // Check once before the deadline passes.
-    let (began, mut left) = (now(), limit / 2);
-    let (mut waited, mut compact) = (Duration::ZERO, false);
+    let began = now();
+    let mut left = limit / 2;
+    let mut waited = Duration::ZERO;
+    let mut compact = false;
     let mut work = LongWork::default();
     while !written.all(&slices) {
         let wait = if compact { left } else { left.min(SLOW_AFTER) };

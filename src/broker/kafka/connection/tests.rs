@@ -428,7 +428,8 @@ async fn while_the_core_is_full(_: DiskFaults, address: SocketAddr) {
     // More than the first buffer holds, so it needs room.
     let stream = Stream::connect(address).await.unwrap();
     let request = Buf::from(produce_of(-1, 3 * READ_BYTES));
-    let (first, rest) = (request.slice(0..READ_BYTES), READ_BYTES..request.len());
+    let first = request.slice(0..READ_BYTES);
+    let rest = READ_BYTES..request.len();
     stream.write_all(&[first]).await.unwrap();
     sleep(3 * slow).await;
     assert_eq!(
@@ -492,7 +493,8 @@ async fn two_cores_at_rest(
     let lane = Rc::clone(&opened.lane);
     let owner = usize::from(opened.number) % 2;
     let mut seeds = mesh_seeds(2);
-    let (owner_seed, other_seed) = (seeds.remove(owner), seeds.remove(0));
+    let owner_seed = seeds.remove(owner);
+    let other_seed = seeds.remove(0);
     let owner = shard(owner_seed, vec![opened]);
     let other = shard(other_seed, Vec::new());
     (lane, owner, accepting(other, config, address))

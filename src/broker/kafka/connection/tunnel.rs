@@ -59,7 +59,8 @@ fn find(image: &NodeView, (host, port): (&str, u16)) -> Option<(String, CalledCo
                     let core = endpoint.core_ports.iter().position(|one| *one == port);
                     core.or((endpoint.port == port).then_some(0))
                 });
-            let (node, core) = (member.node, u16::try_from(core?).ok()?);
+            let node = member.node;
+            let core = u16::try_from(core?).ok()?;
             Some((member.address.clone(), CalledCore { node, core }))
         })
     };

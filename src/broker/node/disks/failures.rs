@@ -49,7 +49,8 @@ impl Disks {
         image: &Image,
         node: NodeId,
     ) -> Result<(), String> {
-        let (missing, before) = (self.missing(), image.disks(node));
+        let missing = self.missing();
+        let before = image.disks(node);
         let all: Vec<_> = self.directories().map(Path::to_string_lossy).collect();
         let found = missing.iter().map(|lane| self.disk_without(*lane, before));
         let found = found.collect::<Option<Vec<usize>>>();

@@ -77,7 +77,8 @@ impl Appender {
         // Compaction forgets aborted transactions.
         let led = led.filter(|led| !led.settings().cleanup_policy.compact);
         let reader = led.map(|led| led.reader(goal.key));
-        let (reader, from) = (reader.ok_or_else(reused_sequence)?, original.base_offset);
+        let reader = reader.ok_or_else(reused_sequence)?;
+        let from = original.base_offset;
         let aborted = reader.aborted(&self.partitions, from, goal.offset).await;
         let is_committed = aborted.is_ok_and(|all| {
             let mut own = all.iter().filter(|it| it.producer_id == producer);

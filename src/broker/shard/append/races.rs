@@ -32,7 +32,8 @@ impl Appender {
         item: &AppendItem,
         batch: &SoundBatch,
     ) -> Option<AppendState> {
-        let (end, mut mode) = (led.partition.log_end(), led.conditions);
+        let end = led.partition.log_end();
+        let mut mode = led.conditions;
         let lost_race = |led: &mut HostedPartition, refusal: AppendRefusal| {
             if refusal.code == ErrorCode::OffsetOutOfRange && self.may_miss_records(led) {
                 let again = ErrorCode::NotLeaderOrFollower.into();
@@ -58,7 +59,8 @@ impl Appender {
             let refusal = AppendRefusal::new(RETRY, message.to_owned());
             return Some(self.put_off(led, item, &batch.facts, refusal));
         };
-        let (asked, is_for_all) = ((&batch.facts, &**conditions), item.acks != Acks::Leader);
+        let asked = (&batch.facts, &**conditions);
+        let is_for_all = item.acks != Acks::Leader;
         let unmet = led.partition.check_conditions(asked, mode, is_for_all);
         let ended = || {
             let has_ended = conditions.continues_a_claim() && led.has_ended_claims(item.key);

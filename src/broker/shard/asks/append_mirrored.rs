@@ -84,7 +84,8 @@ impl Ask for AppendMirrored {
     type Answer = Vec<MirrorOutcome>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<MirrorOutcome> {
-        let (items, mut work) = (self.0, LongWork::default());
+        let items = self.0;
+        let mut work = LongWork::default();
         let mut needs = Preparations::default();
         let mut checked = Vec::with_capacity(items.len());
         for item in &items {
@@ -135,7 +136,8 @@ async fn trim(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRef
     let (Some(start), Some(deadline)) = (item.trim_before, item.deadline) else {
         return Ok(());
     };
-    let (key, before) = (item.key, start.0);
+    let key = item.key;
+    let before = start.0;
     let state = shard.partitions.led(key).map(|led| led.mirror.state);
     if state.is_some_and(|state| !state.is_mirror()) {
         return Err(ErrorCode::PolicyViolation.into());
@@ -273,7 +275,8 @@ impl MirrorWriter {
         let Some(mut end) = item.expected_end else {
             return Ok(());
         };
-        let (mut epoch, mut producers) = (LeaderEpoch(0), None::<(i64, i64)>);
+        let mut epoch = LeaderEpoch(0);
+        let mut producers = None::<(i64, i64)>;
         let widened = |ids: Option<(i64, i64)>, (first, last): (i64, i64)| {
             Some(ids.map_or((first, last), |ids| (ids.0.min(first), ids.1.max(last))))
         };

@@ -33,7 +33,8 @@ impl Ask for AwaitRecords {
     async fn run(self, shard: Rc<Shard>) {
         let fetch = FetchWait::new(self.missing);
         let mut entries = Vec::with_capacity(self.items.len());
-        let (mut work, mut downloads) = (LongWork::default(), Vec::new());
+        let mut work = LongWork::default();
+        let mut downloads = Vec::new();
         for (place, item) in self.items.iter().enumerate() {
             let_others_run(&mut work, place).await;
             let Some(led) = shard.partitions.readable(item.key, item.replica) else {
@@ -41,14 +42,16 @@ impl Ask for AwaitRecords {
             };
             let end = End::seen_by(item.isolation);
             if let Some((from, id)) = item.download {
-                let (reader, fetch) = (led.reader(item.key), Rc::clone(&fetch));
+                let reader = led.reader(item.key);
+                let fetch = Rc::clone(&fetch);
                 downloads.push(spawn(async move {
                     reader.downloaded(from, id).await;
                     fetch.found(usize::MAX);
                 }));
                 continue;
             }
-            let (now, mut bytes_max) = (led.end(end), item.bytes_max);
+            let now = led.end(end);
+            let mut bytes_max = item.bytes_max;
             if now > item.seen {
                 // The end has moved since the caller read it. If the new batches are no longer in
                 // memory, they count as a few bytes.

@@ -58,7 +58,8 @@ impl Question for FindEpochEnd {
         let led = shard
             .partitions
             .led_in_epoch(self.key, self.current_leader_epoch)?;
-        let (current, log_end) = (led.partition.leader_epoch(), led.partition.log_end());
+        let current = led.partition.leader_epoch();
+        let log_end = led.partition.log_end();
         let mut history = led.known_epochs(self.key);
         if history.last().is_none_or(|(newest, _)| *newest < current) {
             // The current epoch has no records yet.

@@ -44,7 +44,8 @@ impl Question for FindKey {
             (led.reader(self.partition), until)
         };
         // Each round skips one more transaction and looks further back, so the log bounds the loop.
-        let (mut aborted, mut work) = (Vec::new(), LongWork::default());
+        let mut aborted = Vec::new();
+        let mut work = LongWork::default();
         loop {
             let Some(hit) = reader.find_key(&self.key, until, &aborted).await? else {
                 return Ok(None);
@@ -52,7 +53,8 @@ impl Question for FindKey {
             let Some(producer) = transactional_producer(&hit) else {
                 return Ok(Some(hit));
             };
-            let (at, next) = (hit.offset, hit.offset.next());
+            let at = hit.offset;
+            let next = hit.offset.next();
             aborted = reader.aborted(&shard.partitions, at, next).await?;
             aborted.retain(|one| one.concerns(at, next));
             if aborted.iter().all(|one| one.producer_id != producer) {

@@ -75,7 +75,8 @@ impl Question for FindOffset {
                 EARLIEST | EARLIEST_LOCAL => shard.lease.knows_the_start(&led),
                 _ => shard.lease.knows_the_end(&led),
             };
-            let (log_start, local_start) = (led.log_start(), led.partition.log_start());
+            let log_start = led.log_start();
+            let local_start = led.partition.log_start();
             // The disk may still have records that the head has deleted.
             if !is_known || (local_start < log_start && self.may_wait_for_tier()) {
                 return Err(ErrorCode::OffsetNotAvailable);

@@ -179,7 +179,8 @@ impl Messenger {
                 outcomes[place] = outcome;
             }
         };
-        let (mut own, mut others) = (None, Vec::new());
+        let mut own = None;
+        let mut others = Vec::new();
         for (core, (places, parts)) in by_owner {
             if core == self.core() {
                 own = Some((places, ask(parts)));

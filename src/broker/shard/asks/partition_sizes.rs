@@ -33,7 +33,8 @@ impl Ask for PartitionSizes {
     type Answer = Vec<PartitionSize>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<PartitionSize> {
-        let (mut sizes, mut work) = (Vec::new(), LongWork::default());
+        let mut sizes = Vec::new();
+        let mut work = LongWork::default();
         for (all, is_copy) in [(&shard.partitions, false), (&shard.copies.partitions, true)] {
             for key in all.keys() {
                 sizes.extend(all.get(key).map(|hosted| PartitionSize {

@@ -73,7 +73,8 @@ impl NodeThrottle {
         let old = known.map_or(1, |(count, _)| count);
         senders.borrow_mut().insert(follower, (old, now()));
         let mut leaders = BTreeSet::from([self.image.with(NodeView::node)]);
-        let (mut after, mut work) = (Rc::<str>::from(""), LongWork::default());
+        let mut after = Rc::<str>::from("");
+        let mut work = LongWork::default();
         while let Some(topic) = self
             .image
             .with(|image| image.topics_behind(&after).next().cloned())

@@ -174,7 +174,8 @@ impl Fetcher {
         let mut outcomes = Vec::with_capacity(items.len());
         let mut left = bytes_max;
         let mut work = LongWork::default();
-        let (mut found_any, mut is_full) = (false, false);
+        let mut found_any = false;
+        let mut is_full = false;
         for (turn, item) in items.into_iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if turn % READS_PER_STEP == READS_PER_STEP - 1 {
@@ -220,7 +221,8 @@ impl Fetcher {
             Ok(hosted) => hosted,
             Err(code) => return (ReadOutcome::failed(code), None),
         };
-        let (from, partition) = (Offset(item.from), &hosted.partition);
+        let from = Offset(item.from);
+        let partition = &hosted.partition;
         let mut outcome = ReadOutcome {
             high_watermark: partition.high_watermark().0,
             last_stable_offset: partition.last_stable_offset().0,
@@ -361,7 +363,8 @@ pub async fn read(
 /// above its share. Only the first of these, in the order of the request, may exceed the limit
 /// (KIP-74). The others are left for the next fetch.
 fn limit_answer(outcomes: &mut [ReadOutcome], bytes_max: usize) {
-    let (mut left, mut found_any) = (bytes_max, false);
+    let mut left = bytes_max;
+    let mut found_any = false;
     for outcome in outcomes {
         let bytes = outcome.bytes();
         if found_any && bytes > left {

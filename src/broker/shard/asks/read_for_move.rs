@@ -94,7 +94,9 @@ fn plan_move(
         return Err(MoveObstacle::NotReady);
     }
     let log = &hosted.partition;
-    let (log_start, log_end, end) = (log.log_start(), log.log_end(), log.durable_end());
+    let log_start = log.log_start();
+    let log_end = log.log_end();
+    let end = log.durable_end();
     let continues = || compare(tail, &hosted.epochs(key), (log_start, log_end)) == Overlap::All;
     if tail.end > log_end || (tail.epoch.is_some() && !continues()) {
         return Err(MoveObstacle::Differs);

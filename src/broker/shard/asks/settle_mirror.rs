@@ -48,12 +48,14 @@ impl Ask for SettleLeaders {
             led.collect()
         });
         // Begin all before waiting for any, so that they share a commit.
-        let (mut begun, mut work) = (Vec::new(), LongWork::default());
+        let mut begun = Vec::new();
+        let mut work = LongWork::default();
         for (key, step) in &steps {
             begun.push(begin_step(&shard, *key, step).await);
             work.yield_if_needed().await;
         }
-        let (mut partitions, mut refusal) = (Vec::new(), None);
+        let mut partitions = Vec::new();
+        let mut refusal = None;
         for ((key, step), begun) in steps.iter().zip(begun) {
             let ended = match begun {
                 Ok(epoch) => {

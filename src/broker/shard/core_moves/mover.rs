@@ -115,7 +115,8 @@ impl Mover {
 
     /// Does a part of a move. Returns how long the move should rest.
     async fn step(&self, job: MoveJob) -> Option<Duration> {
-        let (shard, key) = (&self.shard, job.key);
+        let shard = &self.shard;
+        let key = job.key;
         let is_dropping = shard.lanes.is_dropping(key, job.lane);
         match job.record.stage {
             // The controller ends the move once it knows.
@@ -145,7 +146,8 @@ impl Mover {
 
     /// Whether the lane still has a log of an earlier assignment.
     fn keeps_old_log(&self, job: MoveJob) -> bool {
-        let (shard, hosted) = (&self.shard, self.shard.partitions.get_mut(job.key));
+        let shard = &self.shard;
+        let hosted = self.shard.partitions.get_mut(job.key);
         let own = hosted.filter(|hosted| hosted.lane_number() == job.lane);
         shard.hosting.former().has((job.key, job.lane))
             || own.is_some_and(|mut it| {
@@ -157,7 +159,8 @@ impl Mover {
     /// With another number of cores, this one may have the replica already. An earlier release
     /// can't start during such a move.
     fn needs_later_version(&self, key: PartitionKey) -> bool {
-        let (shard, from) = (&self.shard, self.shard.image.replica_lane(key));
+        let shard = &self.shard;
+        let from = self.shard.image.replica_lane(key);
         shard.image(|image| image.version()) < FOURTH_VERSION
             && from.is_some_and(|lane| shard.lanes.get(lane).is_some())
     }

@@ -134,7 +134,8 @@ impl Hosting {
         hosted.life.note_other_leader();
         let lane = hosted.lane_number;
         let is_outdated = self.image.with(|image| {
-            let (node, moving) = (image.node(), image.reassignment(key.topic, key.index));
+            let node = image.node();
+            let moving = image.reassignment(key.topic, key.index);
             let may_differ = |topic: &Rc<Topic>| {
                 image.topic_settings(topic).cleanup_policy.compact
                     || image.table::<MirrorTopic>().contains_key(&key.topic)
@@ -161,7 +162,8 @@ impl Hosting {
         // first, because any change of a topic gives its partitions their new epochs.
         for change in delta.changes.iter().filter(|_| is_snapshot) {
             if let Change::PartitionChanged { id, index, place } = change {
-                let (topic, index) = (*id, *index);
+                let topic = *id;
+                let index = *index;
                 let key = PartitionKey { topic, index };
                 let known = self.partitions.get(key).map(|hosted| hosted.role.epoch());
                 if known != Some(place.leader_epoch) {

@@ -250,7 +250,8 @@ impl Account {
     }
 
     pub(super) fn report(&self, new_producer: Option<u64>) -> AccountReport {
-        let (now, mut budgets) = (now().since_start(), self.budgets.borrow_mut());
+        let now = now().since_start();
+        let mut budgets = self.budgets.borrow_mut();
         let rates = (0..).zip(budgets.iter_mut()).filter_map(|(rate, budget)| {
             let spending = budget.report(now);
             (spending.spent > 0 || spending.limit.is_some()).then_some(RateReport {
@@ -275,7 +276,8 @@ impl Account {
 
     /// Follows the answer to a report. Without one, the cluster's `cores` share the rates.
     pub(super) fn follow(&self, grant: Option<&AccountGrant>, cores: usize) {
-        let (now, mut budgets) = (now().since_start(), self.budgets.borrow_mut());
+        let now = now().since_start();
+        let mut budgets = self.budgets.borrow_mut();
         self.is_informed.set(true);
         let Some(grant) = grant else {
             for budget in &mut *budgets {

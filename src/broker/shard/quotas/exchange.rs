@@ -140,10 +140,8 @@ pub async fn claim(
     let (Some(limit), Some(before)) = (limit, before) else {
         return Ok(held);
     };
-    let (home, accounts) = (
-        quotas.home_of(account.owner()),
-        std::slice::from_ref(account),
-    );
+    let home = quotas.home_of(account.owner());
+    let accounts = std::slice::from_ref(account);
     let new_producer = (count == Count::Producers).then_some(key);
     let is_known = exchange(messenger, quotas, home, accounts, new_producer).await;
     let used = account.others(count).saturating_add(before);
@@ -178,7 +176,8 @@ pub async fn keep_exchanging(shard: Rc<Shard>) {
         for (home, accounts) in shard.quotas.due_accounts().await {
             for some in accounts.chunks(REPORTS_MAX) {
                 // In a task, so that a slow home does not delay the others.
-                let (shard, some) = (Rc::clone(&shard), some.to_vec());
+                let shard = Rc::clone(&shard);
+                let some = some.to_vec();
                 let reporting = async move {
                     exchange(&shard.messenger, &shard.quotas, home, &some, None).await;
                     for account in some {

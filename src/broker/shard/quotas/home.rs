@@ -93,7 +93,8 @@ impl Ledgers {
 impl CoreQuotas {
     /// Never waits, so the reports of one core are booked in their order.
     fn book_reports(&self, exchange: ExchangeQuotas) -> QuotaGrants {
-        let (ledgers, now) = (&self.ledgers, now().since_start());
+        let ledgers = &self.ledgers;
+        let now = now().since_start();
         if ledgers.is_empty() {
             self.began.notify_all();
         }
@@ -112,7 +113,8 @@ impl CoreQuotas {
     pub async fn tend_ledgers(&self, tenants_max: usize) {
         let ledgers = &self.ledgers.0;
         let owners: Vec<QuotaOwner> = ledgers.borrow().keys().cloned().collect();
-        let (mut shown, mut work) = (Vec::new(), LongWork::default());
+        let mut shown = Vec::new();
+        let mut work = LongWork::default();
         for owner in owners {
             shown.extend(self.tend_ledger(&owner, tenants_max > 0));
             work.yield_if_needed().await;
@@ -121,7 +123,8 @@ impl CoreQuotas {
     }
 
     fn tend_ledger(&self, owner: &QuotaOwner, is_shown: bool) -> Option<TenantFigures> {
-        let (mut all, now) = (self.ledgers.0.borrow_mut(), now().since_start());
+        let mut all = self.ledgers.0.borrow_mut();
+        let now = now().since_start();
         if !all.get_mut(owner)?.ledger.expire(now) {
             all.remove(owner);
             return None;

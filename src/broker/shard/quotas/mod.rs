@@ -118,7 +118,8 @@ impl CoreQuotas {
     /// What each tenant stores on this core. Each replica counts for its part of one, so the sum of
     /// all cores does not jump when a leader changes.
     pub async fn stored_by_tenants(&self) -> TenantCensus {
-        let (mut census, mut work) = (TenantCensus::new(), LongWork::default());
+        let mut census = TenantCensus::new();
+        let mut work = LongWork::default();
         if self.image.with(|image| image.table::<Tenant>().is_empty()) {
             return census;
         }

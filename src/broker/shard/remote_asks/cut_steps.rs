@@ -94,7 +94,8 @@ fn end_of(shard: &Shard, key: PartitionKey) -> Option<CutEnd> {
 }
 
 async fn read_ends(shard: &Shard, partitions: &[([u8; 16], i32)]) -> CutFindings {
-    let (mut findings, mut work) = (CutFindings::default(), LongWork::default());
+    let mut findings = CutFindings::default();
+    let mut work = LongWork::default();
     for &(id, index) in partitions {
         let topic = TopicId(id);
         let Some(end) = end_of(shard, PartitionKey { topic, index }) else {

@@ -199,7 +199,8 @@ pub async fn open_shares(messenger: &Messenger, group: &str, keys: Vec<Partition
         of_node.1.push((key.topic.0, key.index));
     }
     let asked = by_node.into_values().map(|(core, partitions)| {
-        let (messenger, ask) = (messenger.clone(), OpenShares(group.to_owned(), partitions));
+        let messenger = messenger.clone();
+        let ask = OpenShares(group.to_owned(), partitions);
         spawn(async move { messenger.ask_at(core, ask).await })
     });
     for answer in asked.collect::<Vec<_>>() {

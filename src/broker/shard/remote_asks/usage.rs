@@ -23,7 +23,8 @@ impl RemoteAsk for WeighNode {
     async fn answer(self, shard: Rc<Shard>) -> NodeUsage {
         let disks = disk_rooms(&shard.messenger).await;
         let count = disks.last_key_value().map_or(0, |(last, _)| last + 1);
-        let (mut rooms, mut replicas) = (vec![0_u64; count], Vec::new());
+        let mut rooms = vec![0_u64; count];
+        let mut replicas = Vec::new();
         for core in shard.messenger.all_cores() {
             let sizes = shard
                 .messenger

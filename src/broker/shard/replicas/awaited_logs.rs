@@ -138,7 +138,8 @@ impl LogReporter {
             .map(|(epoch, _)| epoch)
             .or(hosted.tail_at(key, intact_end).epoch);
         self.image.with(|image| {
-            let (node, (poll, _)) = (image.node(), LogPoll::of(image, key)?);
+            let node = image.node();
+            let (poll, _) = LogPoll::of(image, key)?;
             let log = PolledLog {
                 node,
                 broker_epoch: image.registration(node)?.broker_epoch,
@@ -146,7 +147,8 @@ impl LogReporter {
                 end: intact_end.0,
                 has_hole: intact_end < hosted.partition.log_end(),
             };
-            let (leader_epoch, is_new) = (poll.leader_epoch, poll.log_of(image, node).is_none());
+            let leader_epoch = poll.leader_epoch;
+            let is_new = poll.log_of(image, node).is_none();
             is_new.then_some(PollAnswer {
                 key,
                 leader_epoch,
@@ -158,13 +160,15 @@ impl LogReporter {
     /// `None` if the controller has the report, or if it is too early for one.
     fn log_report(&self, key: PartitionKey) -> Option<LogReport> {
         let mut hosted = self.partitions.get_mut(key)?;
-        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
+        let start = hosted.partition.log_start();
+        let end = hosted.partition.log_end();
         if hosted.is_being_cut() || hosted.partition.durable_end() < end {
             return None;
         }
         let is_whole = hosted.is_whole(&self.image, key);
         self.image.with(|image| {
-            let (node, (awaited, place)) = (image.node(), AwaitedLogs::of(image, key)?);
+            let node = image.node();
+            let (awaited, place) = AwaitedLogs::of(image, key)?;
             let first = awaited.log_of(image, place.leader);
             if awaited.log_of(image, node).is_some() || (first.is_none() && node != place.leader) {
                 return None;
@@ -204,7 +208,8 @@ async fn resume_longer_logs(messenger: &Messenger, answers: Vec<PollAnswer>) -> 
     let best: BTreeMap<_, _> = found.into_iter().map(|it| (it.key, it)).collect();
     let mut others = Vec::new();
     for answer in answers {
-        let (key, log) = (answer.key, answer.log);
+        let key = answer.key;
+        let log = answer.log;
         let longer = best
             .get(&key)
             .filter(|it| it.reach > (log.last_epoch, log.end));

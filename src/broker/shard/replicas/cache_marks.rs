@@ -185,7 +185,8 @@ impl CacheMarks {
     async fn settle_mark(&self, topic: TopicId) -> bool {
         let turn = self.line.join();
         turn.first().await;
-        let (mut is_wanted, mut has_cached) = (self.kept.borrow().contains(&topic), false);
+        let mut is_wanted = self.kept.borrow().contains(&topic);
+        let mut has_cached = false;
         for hosted in self
             .image
             .keys_of(topic)
@@ -265,7 +266,8 @@ mod tests {
 
     #[test]
     fn the_name_of_a_mark_never_changes() {
-        let (topic, name) = (TopicId([1; 16]), "01010101010101010101010101010101-7");
+        let topic = TopicId([1; 16]);
+        let name = "01010101010101010101010101010101-7";
         assert_eq!(file_name(topic, 7), name);
         assert_eq!(topic_of(name), Some(topic));
         assert_eq!(topic_of("read-me"), None);

@@ -167,7 +167,8 @@ impl LogChecks {
         let Some(mut hosted) = hosted else {
             return true;
         };
-        let (log_end, history) = (hosted.partition.log_end(), hosted.epochs(key));
+        let log_end = hosted.partition.log_end();
+        let history = hosted.epochs(key);
         let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
         let missing_from = binding.and_then(|one| first_missing(one.tail, &history, log_end));
         let high_watermark = hosted.partition.high_watermark();
@@ -199,7 +200,8 @@ impl LogChecks {
     }
 
     async fn keep_checking(self: Rc<Self>, controller: impl Submit) {
-        let (mut waiting, mut looked) = (BTreeSet::new(), now());
+        let mut waiting = BTreeSet::new();
+        let mut looked = now();
         loop {
             let came = self.came.notified();
             let mut due = self.due.take();
@@ -223,8 +225,10 @@ impl LogChecks {
         controller: &impl Submit,
         keys: BTreeSet<PartitionKey>,
     ) -> Vec<PartitionKey> {
-        let (mut waiting, mut yielding) = (Vec::new(), Vec::new());
-        let (mut unchecked, mut unheard) = (0, BTreeSet::new());
+        let mut waiting = Vec::new();
+        let mut yielding = Vec::new();
+        let mut unchecked = 0;
+        let mut unheard = BTreeSet::new();
         for key in keys {
             match self.check(key).unwrap_or(CheckStep::Done) {
                 CheckStep::Done => {}
@@ -305,7 +309,8 @@ impl LogChecks {
         if planted::on("cut-before-the-choice") && is_electing {
             others.clear();
         }
-        let (successor, is_led) = (led.check.successor(own, &others), is_proven && !is_electing);
+        let successor = led.check.successor(own, &others);
+        let is_led = is_proven && !is_electing;
         if is_led {
             // This replica leads, so what the followers have said gets old.
             led.check.clear();

@@ -66,10 +66,8 @@ impl DamageReports {
                 (Some(_), Some(_)) if self.ending.contains_key(&key) => true,
                 (Some(_), Some(_)) if is_complete => false,
                 (Some(_), Some(from)) => {
-                    let (leader, range) = (
-                        shard.image.remote_leader(key),
-                        copied(&shard.partitions, key, *from),
-                    );
+                    let leader = shard.image.remote_leader(key);
+                    let range = copied(&shard.partitions, key, *from);
                     let may_cut = match leader.zip(range) {
                         Some((leader, range)) => can_read(leader, key, range).await,
                         None => false,
@@ -105,7 +103,8 @@ impl DamageReports {
     /// `None` if the replica is not in this lane.
     fn is_complete(&self, image: &CoreImage, key: PartitionKey) -> Option<bool> {
         image.with(|image| {
-            let (place, node) = (image.place(key)?, image.node());
+            let place = image.place(key)?;
+            let node = image.node();
             (place.lane_on(node) == Some(self.lane)).then(|| place.is_complete_on(node))
         })
     }
@@ -114,7 +113,8 @@ impl DamageReports {
 /// The committed records that a cut at `from` removes.
 fn copied(partitions: &Partitions, key: PartitionKey, from: Offset) -> Option<Range<Offset>> {
     let hosted = partitions.get(key)?;
-    let (log, is_compacted) = (&hosted.partition, hosted.settings().cleanup_policy.compact);
+    let log = &hosted.partition;
+    let is_compacted = hosted.settings().cleanup_policy.compact;
     let start = if is_compacted { Offset(0) } else { from };
     Some(start.max(log.log_start())..log.high_watermark())
 }

@@ -113,7 +113,8 @@ fn has_every_record(
     (leader_epoch, committed): (LeaderEpoch, Range<Offset>),
 ) -> bool {
     // The leader sends nothing only to a follower that has its whole log.
-    let (mut next, mut is_current) = (committed.start, true);
+    let mut next = committed.start;
+    let mut is_current = true;
     for batch in parts.iter().flat_map(|part| Batches::new(part)) {
         let Ok(batch) = batch else { return false };
         let end = Offset(next.0.saturating_add(batch.record_count().into()));
@@ -215,7 +216,8 @@ impl FollowerSide {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
         let leader_epoch = hosted.partition.leader_epoch();
-        let (end, accepted_end) = (hosted.partition.log_end(), hosted.partition.accepted_end());
+        let end = hosted.partition.log_end();
+        let accepted_end = hosted.partition.accepted_end();
         let start = hosted.partition.log_start();
         followed(&mut hosted, &source.outbox, leader_epoch)?.is_listed = false;
         let (tail, committed) = match hosted.life.state() {
@@ -420,7 +422,8 @@ impl FollowerSide {
 
     /// Asks the leader again after a pause, and ignores what it sends until then.
     fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
-        let (follower, outbox) = (Rc::clone(self), Rc::clone(&source.outbox));
+        let follower = Rc::clone(self);
+        let outbox = Rc::clone(&source.outbox);
         let mut is_lasting = self
             .partitions
             .get(key)
@@ -514,7 +517,8 @@ impl FollowerSide {
         } else {
             hosted.lane().append_replica(key, batch)
         };
-        let (start, end) = (hosted.partition.log_start(), hosted.partition.log_end());
+        let start = hosted.partition.log_start();
+        let end = hosted.partition.log_end();
         let stored = match appended {
             Ok(ends) => ends,
             // After an unclean election. An empty log names no epoch in a comparison, but it

@@ -287,7 +287,8 @@ impl LeaderSide {
         let Some(mut hosted) = hosted.filter(|led| !self.awaits_cut(led, key)) else {
             return answer(Content::NotLed);
         };
-        let (log_start, log_end) = (hosted.partition.log_start(), hosted.partition.log_end());
+        let log_start = hosted.partition.log_start();
+        let log_end = hosted.partition.log_end();
         let mut history = hosted.epochs(key);
         let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
         doubt_first_epoch(&mut history, log_start, binding.map(|one| one.tail.end));
@@ -384,7 +385,8 @@ impl LeaderSide {
             return None;
         }
         self.image.with(|image| {
-            let (topic, index) = (image.topic_by_id(stretch.key.topic)?, stretch.key.index);
+            let topic = image.topic_by_id(stretch.key.topic)?;
+            let index = stretch.key.index;
             let rates = Rates {
                 in_all: image.sending_rate(topic, index),
                 to_follower: image.receiving_rate(topic, index, stretch.follower),
@@ -430,10 +432,12 @@ impl LeaderSide {
             ..
         } = stretch;
         let mut hosted = self.partitions.led_mut(key)?;
-        let (positions, local_start) = (hosted.positions(), hosted.partition.log_start());
+        let positions = hosted.positions();
+        let local_start = hosted.partition.log_start();
         let log_end = hosted.partition.log_end();
         let led = led(&mut hosted, leader_epoch)?;
-        let (sendable_end, epoch_start) = (led.sendable_end, led.replicas.epoch_start());
+        let sendable_end = led.sendable_end;
+        let epoch_start = led.replicas.epoch_start();
         // The follower may have compared the logs again during the read.
         let reader = led.reader(outbox).filter(|reader| reader.next == from)?;
         // After anything but batches, nothing more is sent until the follower compares again.

@@ -62,7 +62,8 @@ impl HostedPartition {
     /// The offset before which records may be compacted or uploaded, because no failover removes
     /// them. A rewind begins at a marker, so a partition without transactions has no such limit.
     pub(crate) fn irrevocable_end(&self, image: &CoreImage, key: PartitionKey) -> Offset {
-        let (log, stable_end) = (&self.partition, self.partition.last_stable_offset());
+        let log = &self.partition;
+        let stable_end = self.partition.last_stable_offset();
         // A replica that has missed the switch learns of it before it removes the records.
         let is_behind = self.rewound(image, key, log.log_end()) < log.log_end();
         let floor = image.with(|image| image.rewind_floor(key));

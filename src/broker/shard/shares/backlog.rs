@@ -38,7 +38,9 @@ impl LedGroup {
             yield_if_needed().await;
         }
         loop {
-            let (mut shares, mut changes, mut mark) = (Vec::new(), Vec::new(), None::<i64>);
+            let mut shares = Vec::new();
+            let mut changes = Vec::new();
+            let mut mark = None::<i64>;
             for key in &keys {
                 shares.extend(self.find(*key));
                 yield_if_needed().await;

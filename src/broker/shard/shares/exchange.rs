@@ -32,7 +32,8 @@ impl LedGroup {
     ) -> Vec<ShareOutcome> {
         // During a long outage of the coordinator, a wait would only hold up the connection.
         let began = self.refused_since.get().unwrap_or_else(now);
-        let (mut writes, mut shares) = (Vec::new(), Vec::new());
+        let mut writes = Vec::new();
+        let mut shares = Vec::new();
         for item in items {
             writes.push(self.acknowledge(&terms, item));
             shares.push(item.is_wanted.then(|| self.open(item.key, item.is_new)));
@@ -116,10 +117,8 @@ impl LedGroup {
             }
             return Ok((share, is_new));
         }
-        let (led, memory) = (
-            self.shard.partitions.led_in_epoch(key, -1)?,
-            &self.shard.coordinators.shares.state_bytes,
-        );
+        let led = self.shard.partitions.led_in_epoch(key, -1)?;
+        let memory = &self.shard.coordinators.shares.state_bytes;
         if memory.get() >= STATE_BYTES_MAX {
             tracing::warn!(
                 "share groups take all of their {STATE_BYTES_MAX} bytes on this core, so further partitions wait"
@@ -154,10 +153,8 @@ impl LedGroup {
 
     /// Waits until these partitions may have `bytes_min` bytes for a member.
     pub(crate) async fn await_records(&self, keys: &[PartitionKey], bytes_min: usize) {
-        let (fetch, end) = (
-            FetchWait::new(bytes_min),
-            End::seen_by(self.settings().isolation),
-        );
+        let fetch = FetchWait::new(bytes_min);
+        let end = End::seen_by(self.settings().isolation);
         let mut entries = Vec::with_capacity(2 * keys.len());
         for key in keys {
             yield_if_needed().await;

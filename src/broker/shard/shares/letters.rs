@@ -107,7 +107,8 @@ impl LetterBatch<'_> {
         };
         let copied = found.ok();
         let (offset, deliveries, fate) = self.left[0];
-        let (offset, deliveries) = (offset.to_string(), deliveries.to_string());
+        let offset = offset.to_string();
+        let deliveries = deliveries.to_string();
         let message = match fate {
             Fate::Rejected => "a member rejected the record",
             _ => "the record reached the delivery limit",
@@ -151,7 +152,8 @@ impl LetterBatch<'_> {
     /// Adds the letters for the records of a stored batch. `None` if it can't be decoded, which may
     /// be why its records are dead.
     async fn copy_from(&mut self, bytes: &[u8]) -> Option<()> {
-        let (batch, mut plain) = (BatchView::whole(bytes).ok()?, Vec::new());
+        let batch = BatchView::whole(bytes).ok()?;
+        let mut plain = Vec::new();
         let mut payload = batch.body();
         if batch.codec().ok()? != Codec::None {
             let mut decompression = batch.decompression(DecompressLimits::default()).ok()?;

@@ -17,10 +17,8 @@ pub(super) struct LendingSettings {
 
 impl LendingSettings {
     pub(super) fn of(image: &NodeView, group: &str) -> LendingSettings {
-        let (numbers, options) = (
-            image.group_settings(group),
-            ShareOptions::of(image.group_configs(group)),
-        );
+        let numbers = image.group_settings(group);
+        let options = ShareOptions::of(image.group_configs(group));
         LendingSettings {
             index: image.index(),
             delivery: DeliverySettings {

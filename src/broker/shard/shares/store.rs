@@ -67,7 +67,8 @@ impl LedGroup {
                 &request,
             )
             .await;
-            let (mut results, mut must_retry) = (response.partitions.iter(), false);
+            let mut results = response.partitions.iter();
+            let mut must_retry = false;
             for (share, sequence) in sent {
                 let result = results
                     .next()
@@ -120,10 +121,8 @@ impl LedGroup {
 
     fn entry(&self, share: &LedShare) -> Result<SyncedPartition<'static>, ErrorCode> {
         let led = self.led(share)?;
-        let (leader_epoch, end) = (
-            led.partition.leader_epoch(),
-            led.end(End::seen_by(self.settings().isolation)),
-        );
+        let leader_epoch = led.partition.leader_epoch();
+        let end = led.end(End::seen_by(self.settings().isolation));
         let progress = share.state.borrow().as_ref().map(|state| {
             let mut progress = state.progress();
             progress.identify(&led.known_epochs(share.key), leader_epoch);
@@ -260,7 +259,8 @@ impl LedGroup {
             OffsetReset::ByDuration(age) => {
                 let since = wall_ms().saturating_sub(millis(age));
                 // The end comes first, or a record that arrives during the search would be skipped.
-                let (end, found) = (find(LATEST).await?, find(since.max(0)).await?);
+                let end = find(LATEST).await?;
+                let found = find(since.max(0)).await?;
                 Ok(if found < 0 { end } else { found })
             }
         }

@@ -39,7 +39,8 @@ impl BatchWindow {
         while let Some(slice) = self.slices.front() {
             let (batch, rest) =
                 BatchView::split_first(slice).map_err(|_| ErrorCode::CorruptMessage)?;
-            let (bytes, end) = (batch.as_bytes().len(), batch.next_offset().0);
+            let bytes = batch.as_bytes().len();
+            let end = batch.next_offset().0;
             if batch.base_offset().0 > offset {
                 return Ok((None, batch.base_offset().0));
             } else if end > offset {

@@ -79,7 +79,8 @@ async fn write_abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: Producer
 
 /// The producers and first offsets of the aborted transactions that a reader of the whole log gets.
 async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
-    let (mut from, mut found) = (0, BTreeSet::new());
+    let mut from = 0;
+    let mut found = BTreeSet::new();
     loop {
         let item = ReadItem {
             reader: streambus_rules::tiers::ReaderId::default(),
@@ -109,7 +110,8 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
 }
 
 async fn marker_in_line(shard: Rc<Shard>) {
-    let (log, producer) = (log(&shard), ProducerId(1));
+    let log = log(&shard);
+    let producer = ProducerId(1);
     let key = log.key();
     // Stands for a batch that waits for the full lane.
     let first = shard.lanes.get(0).unwrap().line().join();
@@ -202,7 +204,8 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
     let (topic, change) = created("followed", &[1]);
     absorb(&shard, change);
     shard.writers.producers.limit_to(1);
-    let (key, leader_epoch) = (PartitionKey { topic, index: 0 }, LeaderEpoch(3));
+    let key = PartitionKey { topic, index: 0 };
+    let leader_epoch = LeaderEpoch(3);
     let source = shard.replicas.sources.next_source().await;
     assert!(
         shard.replicas.follower.next_ack(&source, key).is_some(),
@@ -312,7 +315,8 @@ async fn cut_within_a_table(_: Rc<Shard>) {
         "it compares"
     );
     // The record, its marker and one more record stay.
-    let (epoch, end) = (LeaderEpoch(3), Offset(3));
+    let epoch = LeaderEpoch(3);
+    let end = Offset(3);
     let request = ReplicateRequest {
         key,
         leader_epoch,

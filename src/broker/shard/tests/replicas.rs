@@ -194,7 +194,9 @@ fn a_late_question_on_an_old_connection_makes_the_follower_ask_again() {
             },
             committed: None,
         };
-        let (new, old, node) = (Rc::default(), Rc::default(), NodeId(1));
+        let new = Rc::default();
+        let old = Rc::default();
+        let node = NodeId(1);
         for (outbox, count) in [(&new, 0), (&new, 0), (&old, 1)] {
             let follower = FollowingNode {
                 node,
@@ -247,13 +249,11 @@ fn a_coordinators_batch_that_waits_does_not_get_into_a_later_epoch() {
 #[test]
 fn a_report_whose_offsets_fit_no_log_is_not_ordered() {
     use crate::replicas::{CommittedLog, ReplicateAck};
-    let (key, leader_epoch) = (
-        PartitionKey {
-            topic: TopicId([1; 16]),
-            index: 0,
-        },
-        LeaderEpoch(1),
-    );
+    let key = PartitionKey {
+        topic: TopicId([1; 16]),
+        index: 0,
+    };
+    let leader_epoch = LeaderEpoch(1);
     let tail = |end| LogTail {
         end: Offset(end),
         epoch: None,

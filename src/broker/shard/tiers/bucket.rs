@@ -187,8 +187,10 @@ impl Bucket {
         };
         let store = self.store.get().ok_or_else(unset)?;
         self.metrics.tiers.requests[verb as usize].increment(1);
-        let (began, mut call) = (now(), send(&**store));
-        let (mut progress, mut moved) = (store.progress(), began);
+        let began = now();
+        let mut call = send(&**store);
+        let mut progress = store.progress();
+        let mut moved = began;
         let unseen_bytes = if matches!(verb, StoreVerb::Write) {
             bytes
         } else {
@@ -299,7 +301,8 @@ impl Bucket {
         id: impl Fn() -> FileId,
     ) -> Result<Manifest, TierFailure> {
         let _permit = self.manifests.take(1, || MANIFESTS_MAX).await;
-        let (asked, name) = (id(), folder.manifest(id()));
+        let asked = id();
+        let name = folder.manifest(id());
         match self.get(&name, 0..Manifest::BYTES_MAX, 0).await {
             Ok(bytes) => Manifest::decode(asked, &bytes).ok_or_else(|| self.damaged(&name)),
             // The leader deletes a manifest once the head names a later one.

@@ -172,7 +172,8 @@ impl DownloadCache {
         change: impl FnOnce(&mut DownloadLedger<PartKey, CacheSlot>) -> T,
     ) -> T {
         let mut ledger = self.ledger.borrow_mut();
-        let (before, result) = (ledger.bytes(), change(&mut ledger));
+        let before = ledger.bytes();
+        let result = change(&mut ledger);
         let mut admitted = Vec::new();
         while let Some((_, slot)) = ledger.next_download() {
             let CacheSlot::Asked(log, file, part) = slot else {

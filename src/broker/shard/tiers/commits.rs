@@ -61,9 +61,11 @@ impl HeadQueue {
         leader_epoch: LeaderEpoch,
         change: HeadChange,
     ) {
-        let (waiting, sent) = (&self.waiting, &self.sent);
+        let waiting = &self.waiting;
+        let sent = &self.sent;
         if waiting.borrow().len() < WAITING_MAX {
-            let (key, era) = (log.key(), log.folder.topic.era);
+            let key = log.key();
+            let era = log.folder.topic.era;
             waiting.borrow_mut().push_back(HeadRequest {
                 key,
                 era,
@@ -71,7 +73,8 @@ impl HeadQueue {
                 change,
             });
         }
-        let (number, place) = (sent.get() + waiting.borrow().len(), self.line.join());
+        let number = sent.get() + waiting.borrow().len();
+        let place = self.line.join();
         place.first().await;
         while sent.get() < number {
             let count = waiting.borrow().len().min(REQUESTS_MAX);

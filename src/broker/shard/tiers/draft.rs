@@ -112,7 +112,8 @@ impl TierLeader {
                 verified => drop(verified?),
             }
         }
-        let (id, bucket) = (FileId::of(&head), &log.tiers.bucket);
+        let id = FileId::of(&head);
+        let bucket = &log.tiers.bucket;
         if bucket.newest_key().is_some() && log.leading.manifest_key.get().0 != id {
             let key = bucket.key_of(&log.folder.manifest(id)).await;
             log.leading.manifest_key.set((id, key));
@@ -166,10 +167,8 @@ impl ManifestDraft<'_> {
 
     /// Begins to upload a file.
     pub(super) fn write(&mut self, (file, bytes): (Entry, Vec<u8>)) {
-        let (bucket, name) = (
-            Rc::clone(&self.leader.log.tiers.bucket),
-            self.leader.log.folder.file(&file),
-        );
+        let bucket = Rc::clone(&self.leader.log.tiers.bucket);
+        let name = self.leader.log.folder.file(&file);
         self.written.push(name.clone());
         let task = spawn(async move { bucket.put(&name, bytes).await });
         self.writes.push_back(FileWrite { task, before: None });
@@ -181,10 +180,8 @@ impl ManifestDraft<'_> {
         object: ObjectWriter,
         finish: impl FnOnce(ObjectWriter) -> (Entry, Vec<u8>),
     ) {
-        let (first, before) = (
-            self.writes.len(),
-            (self.manifest.clone(), self.written.len()),
-        );
+        let first = self.writes.len();
+        let before = (self.manifest.clone(), self.written.len());
         self.manifest.pass(&object);
         self.append(finish(object));
         self.writes[first].before = Some(Box::new(before));
@@ -237,7 +234,8 @@ impl ManifestDraft<'_> {
 
     /// Replaces a page with its entries.
     pub(super) async fn open_page(&mut self, at: usize) -> Result<(), TierFailure> {
-        let (log, page) = (&self.leader.log, self.manifest.entries[at]);
+        let log = &self.leader.log;
+        let page = self.manifest.entries[at];
         let entries = log.until_ready(None, || log.poll_page(&page)).await?;
         log.tiers.cache.pass(FilePart::Contents.key(&page));
         self.replace(at, &entries);
@@ -283,7 +281,8 @@ impl ManifestDraft<'_> {
             self.manifest.open.retain(|id| producers.has_written(id));
             self.manifest.topic = self.leader.topic_facts();
         }
-        let (id, bytes) = (self.manifest.id, self.manifest.encode());
+        let id = self.manifest.id;
+        let bytes = self.manifest.encode();
         assert!(
             (bytes.len() as u64) < Manifest::BYTES_MAX,
             "each list of a manifest is bounded"

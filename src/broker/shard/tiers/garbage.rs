@@ -26,7 +26,8 @@ impl Garbage {
 
     /// Returns whether there was room.
     pub(super) fn add(&self, names: Vec<String>) -> bool {
-        let (due, has_room) = (now() + GRACE, self.has_room());
+        let due = now() + GRACE;
+        let has_room = self.has_room();
         let names = names.into_iter().filter(|_| has_room);
         self.0.borrow_mut().extend(names.map(|name| (due, name)));
         has_room
@@ -34,7 +35,8 @@ impl Garbage {
 
     pub(super) async fn delete_when_due(&self, bucket: &Bucket) {
         loop {
-            let (most, mut names) = (bucket.deleted_at_once(), Vec::new());
+            let most = bucket.deleted_at_once();
+            let mut names = Vec::new();
             while names.len() < most && self.0.borrow().front().is_some_and(|it| it.0 <= now()) {
                 names.extend(self.0.borrow_mut().pop_front().map(|(_, name)| name));
             }

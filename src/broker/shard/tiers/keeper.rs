@@ -112,7 +112,8 @@ impl TierKeeper {
         store: Option<&Arc<dyn ObjectStore>>,
         lock: Option<u128>,
     ) {
-        let (tiers, settings) = (&self.tiers, &config.tiering);
+        let tiers = &self.tiers;
+        let settings = &config.tiering;
         tiers.limits.set(UploadLimits {
             age: Duration::from_millis(settings.upload_age_ms),
             object_bytes: settings.object_bytes,
@@ -139,7 +140,8 @@ impl TierKeeper {
     pub async fn begin(self: &Rc<Self>) {
         self.tiers.has_begun.set(true);
         self.start_if_needed();
-        let (keys, began) = (self.tiers.keys.borrow().clone(), now());
+        let keys = self.tiers.keys.borrow().clone();
+        let began = now();
         for key in keys {
             let waits = || self.partitions.led(key).is_some_and(|it| it.awaits_store());
             while waits() && began.elapsed() < START_WAIT_MAX {
@@ -195,9 +197,11 @@ impl TierKeeper {
 
     /// Slows this core's downloads while any core that takes records waits for its CPU.
     async fn pace_replays(self: Rc<Self>, mut contention: CpuContention) {
-        let (bucket, mut rate) = (&self.tiers.bucket, ReplayRate::default());
+        let bucket = &self.tiers.bucket;
+        let mut rate = ReplayRate::default();
         loop {
-            let (began, before) = (now(), [bucket.downloaded_bytes(), self.appended_bytes()]);
+            let began = now();
+            let before = [bucket.downloaded_bytes(), self.appended_bytes()];
             sleep(VISIT_EVERY).await;
             let period = began.elapsed();
             let ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
@@ -225,7 +229,8 @@ impl TierKeeper {
 
     async fn visit_all(self: &Rc<Self>) {
         let keys: Vec<PartitionKey> = self.tiers.keys.borrow().iter().copied().collect();
-        let (mut all, mut stalled) = (TierStatus::default(), 0_u32);
+        let mut all = TierStatus::default();
+        let mut stalled = 0_u32;
         let mut conflicts = Vec::new();
         for key in keys {
             if let Some(one) = self.visit(key) {
@@ -287,7 +292,8 @@ impl TierKeeper {
 
     /// Lets the log of a leader begin anew where the uploaded records end.
     async fn restart_log(self: Rc<Self>, log: Rc<TieredLog>) {
-        let (key, mut stored) = (log.key(), None);
+        let key = log.key();
+        let mut stored = None;
         if !log.head().is_empty() {
             let verified = timeout(PRODUCERS_WAIT, log.verify()).await;
             stored = verified.ok().and_then(Result::ok);
@@ -308,7 +314,8 @@ impl TierKeeper {
 
 impl TierLeader {
     fn start_due_jobs(&self, led: &HostedPartition) {
-        let (log, leading) = (&self.log, &self.log.leading);
+        let log = &self.log;
+        let leading = &self.log.leading;
         let exit = match self.keeper.image.with(|it| led.tier_exit(log.key(), it)) {
             // A restored head may be wrong about what the store has.
             _ if matches!(log.check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,

@@ -227,7 +227,8 @@ impl TieredLog {
         self.verified_end.update(|end| end.max(manifest.end));
         // Older metadata give out the ids of an adopted manifest's producers again.
         let has_own_ids = manifest.id.generation > self.head().first_generation;
-        let (end, producers) = (manifest.end, self.remember(manifest));
+        let end = manifest.end;
+        let producers = self.remember(manifest);
         Ok((end, if has_own_ids { producers } else { Vec::new() }))
     }
 
@@ -309,7 +310,8 @@ impl TieredLog {
             if failures.len() >= FAILURES_MAX {
                 failures.pop_last();
             }
-            let (at, retried) = (now(), None);
+            let at = now();
+            let retried = None;
             let failed = FailedDownload {
                 failure,
                 at,
@@ -331,7 +333,8 @@ impl TieredLog {
         create: impl FnOnce() -> F,
     ) {
         if self.leading.jobs.borrow_mut().begin(job, uptime()) {
-            let (log, work) = (Rc::clone(self), Box::pin(create()));
+            let log = Rc::clone(self);
+            let work = Box::pin(create());
             spawn(async move {
                 work.await;
                 log.leading.jobs.borrow_mut().end(job);

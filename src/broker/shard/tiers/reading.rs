@@ -220,14 +220,13 @@ impl TieredLog {
         ask: TierAsk,
     ) -> Polled<TieredBatches> {
         let manifest = ready!(self.poll_manifest(offsets.start))?;
-        let (mut read, mut next) = (TieredBatches::default(), offsets.start);
+        let mut read = TieredBatches::default();
+        let mut next = offsets.start;
         for _ in 0..BLOCKS_MAX {
             let is_first = read.batches.bytes == 0;
             let need = [DownloadNeed::Ahead, DownloadNeed::Block][usize::from(is_first)];
-            let (sought, left) = (
-                (next..offsets.end, ANY_TIME),
-                ask.bytes_max.saturating_sub(read.batches.bytes),
-            );
+            let sought = (next..offsets.end, ANY_TIME);
+            let left = ask.bytes_max.saturating_sub(read.batches.bytes);
             if !is_first && left == 0 {
                 break;
             }
@@ -247,7 +246,8 @@ impl TieredLog {
                 read.batches.next_offset = next;
                 return Poll::Ready(Ok(read));
             }
-            let (cache, (key, source_end)) = (&self.tiers.cache, found.source);
+            let cache = &self.tiers.cache;
+            let (key, source_end) = found.source;
             cache.served(ask.reader, key, (picked.len(), end == source_end));
             if end == found.object.end {
                 cache.pass(FilePart::Contents.key(&found.object));
@@ -281,8 +281,11 @@ impl TieredLog {
         mut offsets: Range<Offset>,
         reader: ReaderId,
     ) -> Option<()> {
-        let (cache, asker) = (&self.tiers.cache, (reader, DownloadNeed::Ahead));
-        let (mut left, mut count, mut has_gap) = (cache.bytes_ahead(reader), 0, false);
+        let cache = &self.tiers.cache;
+        let asker = (reader, DownloadNeed::Ahead);
+        let mut left = cache.bytes_ahead(reader);
+        let mut count = 0;
+        let mut has_gap = false;
         // A part counts if most of it is within the distance.
         let mut ask = |object: &Entry, part: FilePart, bytes: u64, is_begun: bool| {
             left = left.checked_sub(bytes / 2)?.saturating_sub(bytes / 2);
@@ -300,7 +303,8 @@ impl TieredLog {
                     Some(Downloaded::Index(index)) if !has_gap => {
                         let passed = index.blocks.partition_point(|it| it.end <= offsets.start);
                         for block in &index.blocks[passed..] {
-                            let (part, bytes) = (FilePart::Block(block.extent), block.extent.bytes);
+                            let part = FilePart::Block(block.extent);
+                            let bytes = block.extent.bytes;
                             ask(&object, part, bytes.into(), true)
                                 .filter(|_| block.end < offsets.end)?;
                         }
@@ -324,8 +328,10 @@ impl TieredLog {
         (offsets, time_ms): (Range<Offset>, i64),
         deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
-        let (head, end) = (self.head(), offsets.end);
-        let (manifest, from) = (FileId::of(&head), offsets.start.max(head.start));
+        let head = self.head();
+        let end = offsets.end;
+        let manifest = FileId::of(&head);
+        let from = offsets.start.max(head.start);
         let known = self.last_search.get();
         if let Some(known) = known.filter(|it| it.answers(manifest, from, time_ms)) {
             return Ok(Some(known.hit).filter(|hit| hit.offset < end));
@@ -391,7 +397,8 @@ impl TieredLog {
 
 /// Where a block has the batches that begin before the end of `offsets`, and the offset after them.
 fn pick(block: &Buf, offsets: Range<Offset>, bytes_max: usize) -> Option<(Range<usize>, Offset)> {
-    let (mut picked, mut end) = (0..0, None);
+    let mut picked = 0..0;
+    let mut end = None;
     for batch in records::Batches::new(block).map_while(Result::ok) {
         let bytes = batch.as_bytes().len();
         if batch.next_offset() <= offsets.start {

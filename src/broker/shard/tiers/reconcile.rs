@@ -75,8 +75,11 @@ impl TierLeader {
     /// the next generation usually is the remainder of a leader that has failed, so that needs more
     /// evidence.
     async fn later_manifest(&self) -> Result<Option<(Manifest, bool)>, TierFailure> {
-        let (log, bucket, head) = (&self.log, &self.log.tiers.bucket, self.log.head());
-        let (mut later, mut has_own) = (Vec::<FileId>::new(), head.generation == 0);
+        let log = &self.log;
+        let bucket = &self.log.tiers.bucket;
+        let head = self.log.head();
+        let mut later = Vec::<FileId>::new();
+        let mut has_own = head.generation == 0;
         let note = async |names: Vec<String>| {
             let files = names.iter().filter_map(|name| ListedFile::parse(name));
             later.extend(files.filter(|file| !file.is_unfinished).map(|file| file.id));
@@ -122,10 +125,8 @@ impl TierLeader {
         let (key, Ok(led)) = (self.log.key(), self.led()) else {
             return false;
         };
-        let (start, tail) = (
-            led.partition.log_start(),
-            led.tail_at(key, led.partition.log_end()),
-        );
+        let start = led.partition.log_start();
+        let tail = led.tail_at(key, led.partition.log_end());
         let has_freed =
             self.log.head().settled_end().max(found.start) < start && start <= found.end;
         has_freed
@@ -135,7 +136,8 @@ impl TierLeader {
     /// Whether the disk and a later manifest have different records. Histories never meet again,
     /// so the last batch that both have decides. Leader epochs don't: a restore uses them again.
     async fn differs_from(&self, found: &Manifest, log_end: Offset) -> Result<bool, TierFailure> {
-        let (log, local_start) = (&self.log, self.led()?.partition.log_start());
+        let log = &self.log;
+        let local_start = self.led()?.partition.log_start();
         let end = log_end.min(found.end);
         if planted::on("tier-checks-by-the-clock")
             || end <= log.head().settled_end().max(local_start)
@@ -152,7 +154,8 @@ impl TierLeader {
             log.folder.index,
             found.head(),
         );
-        let (other, last) = (Rc::new(other), Offset(end.0 - 1)..end);
+        let other = Rc::new(other);
+        let last = Offset(end.0 - 1)..end;
         other.remember(found.clone());
         let ask = TierAsk::at_least_a_batch(UPKEEP, 1);
         let stored = other.until_ready(None, || other.poll_batches(last.clone(), ask));
@@ -161,7 +164,8 @@ impl TierLeader {
     }
 
     async fn settle_conflict(&self, found: Manifest) -> Result<(), TierFailure> {
-        let (log, key) = (&self.log, self.log.key());
+        let log = &self.log;
+        let key = self.log.key();
         let fork = log.head().settled_end();
         if log.set_check(HeadCheck::Conflict(fork)) != HeadCheck::Conflict(fork) {
             tracing::error!(
@@ -199,7 +203,8 @@ impl TierLeader {
     /// Why the store's history can't replace that of the disks.
     fn obstacle_to(&self, found: &Manifest) -> Result<Option<String>, TierFailure> {
         let led = self.led()?;
-        let (end, stable) = (led.partition.log_end(), led.partition.last_stable_offset());
+        let end = led.partition.log_end();
+        let stable = led.partition.last_stable_offset();
         Ok(if end >= found.end {
             // Offsets never go back, so the rest would follow the other history.
             Some(format!(

@@ -100,7 +100,8 @@ impl HostedPartition {
         key: PartitionKey,
         image: &NodeView,
     ) -> Option<TierExit<NodeId>> {
-        let (log, own) = (self.tier.as_ref()?, self.partition.log_start());
+        let log = self.tier.as_ref()?;
+        let own = self.partition.log_start();
         if log.mode.get() != UploadMode::Leaving || log.head().is_empty() {
             return None;
         }
@@ -140,8 +141,8 @@ impl HostedPartition {
 
     /// The leader epochs of both tiers, as far as they are known without a download.
     pub(crate) fn known_epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
-        let (mut epochs, local_start) =
-            (self.lane().leader_epochs(key), self.partition.log_start());
+        let mut epochs = self.lane().leader_epochs(key);
+        let local_start = self.partition.log_start();
         let Some(log) = self.tier.as_ref().filter(|_| self.has_freed()) else {
             return epochs;
         };
@@ -196,7 +197,8 @@ impl HostedPartition {
 
     /// The bytes that are not uploaded.
     pub(super) fn waiting_bytes(&self, log: &TieredLog) -> u64 {
-        let (lane, key) = (self.lane(), log.key());
+        let lane = self.lane();
+        let key = log.key();
         let from = log.head().settled_end().max(self.partition.log_start());
         let count = || lane.bytes_from(key, from);
         log.leading.uploads.borrow_mut().waiting_bytes(
@@ -216,7 +218,9 @@ impl HostedPartition {
 
     /// The status of a leader.
     pub(crate) fn tier_status(&self, key: PartitionKey, image: &NodeView) -> TierStatus {
-        let (start, head, local) = (self.log_start(), self.tier_head(), &self.partition);
+        let start = self.log_start();
+        let head = self.tier_head();
+        let local = &self.partition;
         let mut status = TierStatus {
             state: "off",
             offsets: [
@@ -232,7 +236,8 @@ impl HostedPartition {
         let Some(log) = &self.tier else { return status };
         status.waiting_bytes = self.waiting_bytes(log);
         let exit = self.tier_exit(key, image);
-        let (waiting, mode) = (self.waiting_offsets(log), log.mode.get());
+        let waiting = self.waiting_offsets(log);
+        let mode = log.mode.get();
         status.waited = log.leading.uploads.borrow_mut().waited(waiting, uptime());
         status.is_stalled = status.waited > log.tiers.limits.get().age + STALLED_AFTER;
         let written = log.leading.problem.borrow().clone();

@@ -60,10 +60,8 @@ impl TieredLog {
         }
         // While the disk has the first records, the lane searches them.
         let overdue_by = limits.0.filter(|limit_ms| {
-            let (first, expiry) = (
-                self.leading.first_object.borrow(),
-                Expiry::new(*limit_ms, now_ms),
-            );
+            let first = self.leading.first_object.borrow();
+            let expiry = Expiry::new(*limit_ms, now_ms);
             led.has_freed() && first.may_be_overdue(|ms| expiry.is_overdue(ms))
         });
         self.leading.overdue_by.set(overdue_by);
@@ -83,16 +81,15 @@ impl TierLeader {
     /// keeps records no longer than a table does, whatever time it spans.
     pub(super) async fn expire_overdue(self, limit_ms: u64) {
         let _permit = self.keeper.permits.searches.take(1, || SEARCHES_MAX).await;
-        let (now_ms, history) = (
-            self.keeper.clock.early_ms(),
-            self.log.head().first_generation,
-        );
+        let now_ms = self.keeper.clock.early_ms();
+        let history = self.log.head().first_generation;
         // A failure is logged, and the next round of retention searches again.
         let found = self.find_first_kept(Expiry::new(limit_ms, now_ms)).await;
         let (Ok(Some((start, oldest_ms))), Ok(led)) = (found, self.led()) else {
             return;
         };
-        let (topic, image) = (self.log.key().topic, &self.keeper.image);
+        let topic = self.log.key().topic;
+        let image = &self.keeper.image;
         // The settings may have changed during the search.
         if image.with(|image| image.age_limit_ms(topic, led.settings(), now_ms)) == Some(limit_ms)
             && self.log.head().first_generation == history
@@ -111,17 +108,20 @@ impl TierLeader {
         &self,
         expiry: Expiry,
     ) -> Result<Option<(Offset, Option<i64>)>, TierFailure> {
-        let (log, head) = (&self.log, self.log.head());
+        let log = &self.log;
+        let head = self.log.head();
         let Some(manifest) = log.current() else {
             return Ok(None);
         };
-        let (start, all) = (head.start, head.start..head.end);
+        let start = head.start;
+        let all = head.start..head.end;
         let first = || log.poll_object(&manifest.entries, (&all, ANY_TIME));
         let Some(object) = log.until_ready(None, first).await? else {
             return Ok(None);
         };
         // Most searches end at the first header. It has no checksum, so it deletes nothing.
-        let (name, header) = (log.folder.file(&object), 0..BATCH_BYTES_MIN as u64);
+        let name = log.folder.file(&object);
+        let header = 0..BATCH_BYTES_MIN as u64;
         let header = BatchHeader::read(&log.tiers.bucket.download(&name, header).await?);
         if let Some(header) = header.filter(|it| !expiry.is_overdue(it.max_timestamp)) {
             return Ok(Some((start, Some(header.max_timestamp))));
@@ -148,18 +148,18 @@ impl TierLeader {
 impl TierKeeper {
     /// Frees the uploaded records that [`LocalRetention`] lets go.
     pub(super) fn free_uploaded(&self, log: &Rc<TieredLog>, hosted: &mut HostedPartition) {
-        let (key, lane) = (log.key(), Rc::clone(hosted.lane()));
-        let (mut uploaded, mut verified) = (log.head().end, log.verified_end());
+        let key = log.key();
+        let lane = Rc::clone(hosted.lane());
+        let mut uploaded = log.head().end;
+        let mut verified = log.verified_end();
         if planted::on("tier-frees-unverified") {
             verified = uploaded;
         }
         if planted::on("tier-drops-what-waits") && self.space.is_tight(&lane) {
             (uploaded, verified) = (hosted.partition.log_end(), hosted.partition.log_end());
         }
-        let (local_start, uploaded_end) = (
-            hosted.partition.log_start(),
-            uploaded.min(hosted.synced_end()),
-        );
+        let local_start = hosted.partition.log_start();
+        let uploaded_end = uploaded.min(hosted.synced_end());
         if uploaded_end <= local_start
             || log.head().is_empty()
             || hosted.mirror.state.is_unsettled()

@@ -72,7 +72,8 @@ impl TierLeader {
         index: &ObjectIndex,
         kept: Range<Offset>,
     ) -> Result<ObjectWriter, TierFailure> {
-        let (mut open, mut next) = (index.open.clone(), old.start);
+        let mut open = index.open.clone();
+        let mut next = old.start;
         while next < kept.start {
             let (slices, end) = self.read_uploaded(next..kept.start).await?;
             slices
@@ -97,7 +98,9 @@ impl TierLeader {
 impl ManifestDraft<'_> {
     /// Writes the first object again, from the log start on.
     pub(super) async fn erase(&mut self) -> Result<(), TierFailure> {
-        let (leader, tiers, start) = (self.leader, &self.leader.log.tiers, self.manifest.start);
+        let leader = self.leader;
+        let tiers = &self.leader.log.tiers;
+        let start = self.manifest.start;
         let first = self
             .manifest
             .entries
@@ -121,7 +124,8 @@ impl ManifestDraft<'_> {
     }
 
     async fn cut(&mut self, offset: Offset) -> Result<Offset, TierFailure> {
-        let (leader, head) = (self.leader, self.leader.log.head());
+        let leader = self.leader;
+        let head = self.leader.log.head();
         // An earlier attempt has cut the store. What is open there has ended before the fork.
         let is_done =
             head.first_generation == head.generation && head.end == offset && head.start <= offset;
@@ -191,11 +195,14 @@ impl ManifestDraft<'_> {
 
     /// The last stable offset of a log that ends at `offset`, as far as that is in the store.
     async fn stable_end(&self, offset: Offset) -> Result<Offset, TierFailure> {
-        let (leader, log, manifest) = (self.leader, &self.leader.log, &self.manifest);
+        let leader = self.leader;
+        let log = &self.leader.log;
+        let manifest = &self.manifest;
         if offset <= manifest.start {
             return Ok(offset);
         }
-        let (mut next, mut open) = (manifest.end, manifest.open.clone());
+        let mut next = manifest.end;
+        let mut open = manifest.open.clone();
         let after = offset..manifest.end;
         let find = || log.poll_object(&manifest.entries, (&after, ANY_TIME));
         if let Some(object) = log.until_ready(None, find).await? {

@@ -39,7 +39,8 @@ impl TierLeader {
 
     /// Returns whether it has left some that it cannot judge yet.
     async fn delete_orphans(&self) -> Result<bool, TierFailure> {
-        let (log, bucket) = (&self.log, &self.log.tiers.bucket);
+        let log = &self.log;
+        let bucket = &self.log.tiers.bucket;
         self.led()?;
         if log.head().generation == 0 {
             return Ok(true);

@@ -40,7 +40,9 @@ impl TierLeader {
 
     /// The records to upload now.
     fn plan(&self, led: &HostedPartition) -> Option<UploadPlan> {
-        let (keeper, log, key) = (&self.keeper, &self.log, self.log.key());
+        let keeper = &self.keeper;
+        let log = &self.log;
+        let key = self.log.key();
         // With `write.caching`, the stable records may be in memory only.
         let mut stable_end = led.irrevocable_end(&keeper.image, key);
         if planted::on("tier-uploads-open-transactions") {
@@ -61,7 +63,8 @@ impl TierLeader {
         let lag = CopyLag(settings.remote_copy_lag_ms, settings.remote_copy_lag_bytes);
         let lag = lag.limits(settings.effective_local_retention());
         let ripe_end = lag.filter(|_| may_lag).map(|limits| {
-            let (end, now_ms) = (led.partition.high_watermark(), keeper.clock.early_ms());
+            let end = led.partition.high_watermark();
+            let now_ms = keeper.clock.early_ms();
             let ripe = led.lane().surplus_end(key, limits, end, now_ms);
             ripe.unwrap_or_default()
         });
@@ -72,7 +75,8 @@ impl TierLeader {
             bytes: led.waiting_bytes(log),
             room,
         };
-        let (limits, mut timer) = (log.tiers.limits.get(), log.leading.uploads.borrow_mut());
+        let limits = log.tiers.limits.get();
+        let mut timer = log.leading.uploads.borrow_mut();
         let plan = timer.plan(
             limits,
             &facts,
@@ -84,7 +88,9 @@ impl TierLeader {
     }
 
     fn is_manifest_outdated(&self, led: &HostedPartition) -> bool {
-        let (log, leading, head) = (&self.log, &self.log.leading, self.log.head());
+        let log = &self.log;
+        let leading = &self.log.leading;
+        let head = self.log.head();
         let Some(manifest) = log.current() else {
             return head.generation > 0;
         };
@@ -190,7 +196,8 @@ impl TierLeader {
 
 impl ManifestDraft<'_> {
     async fn extend(&mut self) -> Result<bool, TierFailure> {
-        let (leader, leading) = (self.leader, &self.leader.log.leading);
+        let leader = self.leader;
+        let leading = &self.leader.log.leading;
         let (plan, is_outdated, local_start) = {
             let led = leader.led()?;
             let is_outdated = leader.is_manifest_outdated(&led);
@@ -232,7 +239,8 @@ impl ManifestDraft<'_> {
         // The size of a tail is an estimate.
         let mut left = plan.bytes + usize::from(plan.has_tail) * READ_BYTES;
         left = left.min(OBJECTS_MAX * object_bytes);
-        let (leader, mut has_more) = (self.leader, Ok(true));
+        let leader = self.leader;
+        let mut has_more = Ok(true);
         let _memory = leader.reserve(left).await;
         while left > 0 && matches!(has_more, Ok(true)) {
             has_more = self.upload(plan.until, left.min(object_bytes)).await;
@@ -244,7 +252,8 @@ impl ManifestDraft<'_> {
 
     /// Begins to upload the next object, of about this size. Returns whether there was one.
     async fn upload(&mut self, until: Offset, bytes: usize) -> Result<bool, TierFailure> {
-        let (leader, from) = (self.leader, self.manifest.end);
+        let leader = self.leader;
+        let from = self.manifest.end;
         let mut object = leader.new_object(from, self.manifest.open.clone(), bytes);
         while object.bytes() < bytes && object.offsets().end < until {
             let slices = leader
@@ -261,7 +270,8 @@ impl ManifestDraft<'_> {
         if object.bytes() == 0 {
             return Ok(false);
         }
-        let (reader, end) = (leader.led()?.reader(leader.log.key()), object.offsets().end);
+        let reader = leader.led()?.reader(leader.log.key());
+        let end = object.offsets().end;
         let mut aborted = reader
             .aborted(&leader.keeper.partitions, from, end)
             .await
@@ -274,7 +284,8 @@ impl ManifestDraft<'_> {
         if planted::on("tier-lists-only-its-markers") {
             aborted.retain(|one| one.last_offset < end);
         }
-        let (id, now_ms) = (self.new_id(), leader.keeper.clock.late_ms());
+        let id = self.new_id();
+        let now_ms = leader.keeper.clock.late_ms();
         self.extend_with(object, |object| object.finish(id, aborted, now_ms));
         Ok(true)
     }

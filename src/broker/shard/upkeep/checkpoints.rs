@@ -87,7 +87,8 @@ impl Checkpoints {
     }
 
     fn restore(&self, checkpoint: &Checkpoint) {
-        let (key, to) = (checkpoint.key, checkpoint.high_watermark);
+        let key = checkpoint.key;
+        let to = checkpoint.high_watermark;
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && to <= hosted.partition.durable_end()
             && Checkpoint::of(hosted.lane(), key, to).as_ref() == Some(checkpoint)
@@ -113,7 +114,8 @@ impl Checkpoints {
             if state == complete_at && !is_last {
                 continue;
             }
-            let (mut present, mut work) = (Vec::new(), LongWork::default());
+            let mut present = Vec::new();
+            let mut work = LongWork::default();
             let mut is_complete = true;
             for key in lane.partitions() {
                 if let Some(hosted) = self.partitions.get(key).filter(|one| {
@@ -198,10 +200,8 @@ mod tests {
 
     async fn restarts(shard: Rc<Shard>) {
         let key = uncommitted(&shard).await;
-        let (directory, path) = (
-            Path::new("/data"),
-            Path::new("/data/HIGH-WATERMARKS-OF-LANE-0"),
-        );
+        let directory = Path::new("/data");
+        let path = Path::new("/data/HIGH-WATERMARKS-OF-LANE-0");
         let checkpoint = |offset, epoch| {
             [Checkpoint {
                 key,

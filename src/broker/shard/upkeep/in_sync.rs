@@ -75,7 +75,9 @@ impl InSyncKeeper {
     /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
     /// `session` is how long a lease lasts.
     pub async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
-        let (mut looked, mut looks, mut leaders) = (now(), 0, Vec::new());
+        let mut looked = now();
+        let mut looks = 0;
+        let mut leaders = Vec::new();
         loop {
             let left = EVERY.saturating_sub(looked.elapsed());
             either(self.due.came(), sleep(left)).await;
@@ -92,13 +94,15 @@ impl InSyncKeeper {
             let (slacks, changes) = self.changes_wanted(due, session).await;
             let leader = self.image.with(NodeView::node);
             for some in slacks.chunks(CHANGES_MAX) {
-                let (changes, asked) = (some.to_vec(), some.iter());
+                let changes = some.to_vec();
+                let asked = some.iter();
                 let asked = asked.map(|one| (one.key, one.leader_epoch));
                 let command = SetSlack { leader, changes }.into();
                 self.ask(&controller, command, asked).await;
             }
             for some in changes.chunks(CHANGES_MAX) {
-                let (changes, asked) = (some.to_vec(), some.iter());
+                let changes = some.to_vec();
+                let asked = some.iter();
                 let asked = asked.map(|one| (one.key(), one.leader_epoch));
                 let command = Command::ChangeInSync { leader, changes };
                 self.ask(&controller, command, asked).await;
@@ -139,8 +143,12 @@ impl InSyncKeeper {
         (looks, has_news): (usize, bool),
         asked: &BTreeSet<PartitionKey>,
     ) -> Vec<PartitionKey> {
-        let (mut count, mut incomplete, mut refusing, mut lag) = (0, 0, 0, 0);
-        let (mut restless, at) = (Vec::new(), now().since_start());
+        let mut count = 0;
+        let mut incomplete = 0;
+        let mut refusing = 0;
+        let mut lag = 0;
+        let mut restless = Vec::new();
+        let at = now().since_start();
         for (number, key) in leaders.iter().enumerate() {
             if number.is_multiple_of(GLANCES_AT_ONCE) {
                 yield_if_needed().await;
@@ -149,10 +157,8 @@ impl InSyncKeeper {
                 continue;
             };
             count += 1;
-            let (end, has_turn) = (
-                led.partition.log_end(),
-                (number + looks).is_multiple_of(FULL_LOOK_EVERY),
-            );
+            let end = led.partition.log_end();
+            let has_turn = (number + looks).is_multiple_of(FULL_LOOK_EVERY);
             let rests = match &mut led.replicas {
                 ReplicaRole::Led(led) => led.replicas.rests(end, at),
                 ReplicaRole::None | ReplicaRole::Followed(_) => true,
@@ -186,7 +192,8 @@ impl InSyncKeeper {
         // The controller may grant longer leases than this node's settings say.
         let longest = self.image.with(|image| image.longest_lease());
         let session = session.max(longest.unwrap_or_default());
-        let (mut slacks, mut changes) = (Vec::new(), Vec::new());
+        let mut slacks = Vec::new();
+        let mut changes = Vec::new();
         for key in keys {
             slacks.extend(self.slack_wanted(key));
             changes.extend(self.change_wanted(key, at, Waits { lag_max, session }));
@@ -202,13 +209,14 @@ impl InSyncKeeper {
         let ReplicaRole::Led(replicas) = &led.replicas else {
             return None;
         };
-        let (mut in_sync_min, is_writable) =
-            (led.in_sync_min(replicas), led.mirror.refusal().is_none());
+        let mut in_sync_min = led.in_sync_min(replicas);
+        let is_writable = led.mirror.refusal().is_none();
         let ReplicaRole::Led(replicas) = &mut led.replicas else {
             return None;
         };
         self.image.with(|image| {
-            let (topic, place) = (image.topic_by_id(key.topic)?, image.place(key)?);
+            let topic = image.topic_by_id(key.topic)?;
+            let place = image.place(key)?;
             let removes_replicas = !unneeded(image, key).is_empty();
             if removes_replicas {
                 // The reassignment may be the operator's remedy for replicas that are gone.

@@ -131,7 +131,8 @@ impl ShardMetrics {
     }
 
     fn report_load(&self) {
-        let (load, usage) = (&self.metrics.load, ThreadUsage::now());
+        let load = &self.metrics.load;
+        let usage = ThreadUsage::now();
         let before = self.usage_counted.replace(usage);
         load.busy.add(usage.busy_since(&before));
         load.received_bytes.absolute(usage.received_bytes);

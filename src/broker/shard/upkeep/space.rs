@@ -253,7 +253,8 @@ impl Space {
         if timeout(HANGS_AFTER, lane.writable()).await.is_ok() {
             return Ok(());
         }
-        let (disk, lane) = (self.disk(lane), Rc::clone(lane));
+        let disk = self.disk(lane);
+        let lane = Rc::clone(lane);
         disk.hangs.set(true);
         if !disk.has_stuck_lane.replace(true) {
             let is_stuck = Rc::clone(&disk.has_stuck_lane);
@@ -276,7 +277,8 @@ impl Space {
 
     /// The position of a lane's disk, and its space. Only the lane's own dead bytes count.
     pub(crate) fn room(&self, lane: &Rc<Lane>) -> (usize, DiskRoom) {
-        let (disk, dead_bytes) = (self.disk(lane), lane.stats().dead_bytes);
+        let disk = self.disk(lane);
+        let dead_bytes = lane.stats().dead_bytes;
         let Watermark {
             free_bytes,
             min_free_bytes,
@@ -389,7 +391,8 @@ impl DiskSpace {
         space.capacity_bytes = capacity_bytes;
         let turn = space.look(free_bytes);
         self.watermark.set(space);
-        let (directory, min_free_bytes) = (self.directory.to_str(), space.min_free_bytes);
+        let directory = self.directory.to_str();
+        let min_free_bytes = space.min_free_bytes;
         match turn {
             Some(Turn::Low) => tracing::error!(
                 core,

@@ -14,7 +14,8 @@ impl Golden for Edit<CoreMove> {
     const BYTES: &'static [u8] = b"n\x00\"\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00\x00\x00\x03\x00\x04\x00\x01\x01\x05\x00\x00\x00\x00\x00\x00\x00";
 
     fn sample() -> Self {
-        let (stage, since) = (HandingOver, MetadataIndex(5));
+        let stage = HandingOver;
+        let since = MetadataIndex(5);
         Edit {
             key: AdvanceCoreMove::sample().lane,
             record: Some(CoreMove { stage, since }),

@@ -60,7 +60,8 @@ impl Golden for Edit<MirrorStep> {
     const BYTES: &'static [u8] = b"\xac\x00?\x00\x00\x00\x04\x00\x00\x00\x00\x00\x00\x00\x05\x00\x00\x00\x00\x00\x00\x00\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x01\x02\x00\x00\x00\x01\x01\t\x00\x00\x00\x00\x00\x00\x00\x01\x03\x00\x00\x00\x01\x00\x00\x00\xc9\xff\xff\xff\x01\x00\x00\x00";
 
     fn sample() -> Self {
-        let (key, record) = ((ID, 2), Some(MirrorStep::Forked(fork())));
+        let key = (ID, 2);
+        let record = Some(MirrorStep::Forked(fork()));
         Edit { key, record }
     }
 }
@@ -181,7 +182,8 @@ fn in_state(state: MirrorState) -> TestCluster {
 #[test]
 fn each_state_allows_only_its_transitions() {
     // Each row: a state, and two letters of the state after each transition. `-` is refused.
-    let (stop, freeze) = (Stop("x".to_owned()), Freeze("x".to_owned()));
+    let stop = Stop("x".to_owned());
+    let freeze = Freeze("x".to_owned());
     let cut = Cut(source(), vec![0, 0]);
     let transitions = [Resume, Pause, stop, Switch(0), freeze, Unfreeze, cut];
     for (state, expected) in [
@@ -296,7 +298,8 @@ fn an_existing_topic_becomes_a_mirror_only_by_a_cut_and_only_in_version_2() {
     cluster.create(auto(1), &[]).unwrap();
     let refused = cluster.decide(&CreateMirror::sample().into()).unwrap_err();
     assert_eq!(refused.code, ErrorCode::TopicAlreadyExists);
-    let (policy, invalid) = (ErrorCode::PolicyViolation, ErrorCode::InvalidRequest);
+    let policy = ErrorCode::PolicyViolation;
+    let invalid = ErrorCode::InvalidRequest;
     assert_eq!(alter(&mut cluster, Switch(0)), Err(policy));
     assert_eq!(alter(&mut cluster, Cut(source(), vec![])), Err(invalid));
     assert_eq!(alter(&mut cluster, Freeze(String::new())), Ok(ReadOnly));

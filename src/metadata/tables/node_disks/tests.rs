@@ -23,7 +23,8 @@ impl Golden for Edit<NodeDisks> {
 
     fn sample() -> Self {
         let ReportDisks { node, disks } = ReportDisks::sample();
-        let (key, record) = (node, Some(disks));
+        let key = node;
+        let record = Some(disks);
         Edit { key, record }
     }
 }
@@ -42,7 +43,8 @@ impl Golden for ReportDisks {
 }
 
 fn report(cluster: &mut TestCluster, node: u16, states: [DiskState; 2]) {
-    let (node, disks) = (NodeId(node), two(states));
+    let node = NodeId(node);
+    let disks = two(states);
     cluster.decide(&ReportDisks { node, disks }.into()).unwrap();
 }
 
@@ -54,7 +56,9 @@ fn with(brokers: &[u16]) -> TestCluster {
 }
 
 fn move_to(cluster: &mut TestCluster, path: &str) -> Result<(), ErrorCode> {
-    let (key, node, path) = (KEY, NodeId(0), path.to_owned());
+    let key = KEY;
+    let node = NodeId(0);
+    let path = path.to_owned();
     let moved = cluster.decide(&MoveToDisk { key, node, path }.into());
     moved.map_err(|refusal| refusal.code)
 }
@@ -90,7 +94,8 @@ fn the_last_replica_waits_for_its_disk_which_returns_only_with_a_start() {
         move_to(&mut cluster, "/a"),
         Err(ErrorCode::KafkaStorageError)
     );
-    let (node, mut disks) = (NodeId(0), two([Sound; 2]));
+    let node = NodeId(0);
+    let mut disks = two([Sound; 2]);
     let mut registration = cluster.0.registration(node).unwrap().clone();
     (registration.broker_epoch, disks.broker_epoch) = (5, 5);
     cluster.absorb(Change::NodeRegistered { node, registration });

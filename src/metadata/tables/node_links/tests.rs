@@ -12,7 +12,8 @@ impl Golden for Edit<NodeLinks> {
             unreached: vec![NodeId(1), NodeId(4)],
             is_avoided: true,
         };
-        let (key, record) = (NodeId(2), Some(record));
+        let key = NodeId(2);
+        let record = Some(record);
         Edit { key, record }
     }
 }

@@ -30,7 +30,9 @@ impl Golden for DeleteTenant {
         b"3\x00\x11\x00\x00\x00a\xff\xff\xff\xff\xff\xff\xff\x03\x00\x00\x00\x00\x00\x00\x00\x01";
 
     fn sample() -> DeleteTenant {
-        let (id, created, force) = ("a".to_owned(), 3, true);
+        let id = "a".to_owned();
+        let created = 3;
+        let force = true;
         DeleteTenant { id, created, force }
     }
 }
@@ -41,7 +43,8 @@ impl Golden for Edit<Tenant> {
     fn sample() -> Self {
         let mut tenant = AlterTenant::sample().applied_to(Tenant::default()).unwrap();
         (tenant.created, tenant.quotas) = (3, Quotas([1, 2, 3, 4, 5, 6, 7, 8, 9, 10, -1]));
-        let (key, record) = ("a".to_owned(), Some(tenant));
+        let key = "a".to_owned();
+        let record = Some(tenant);
         Edit { key, record }
     }
 }
@@ -50,7 +53,8 @@ impl Golden for Edit<FormerTenant> {
     const BYTES: &'static [u8] = b"\x97\x00\x11\x00\x00\x00a\xff\xff\xff\xff\xff\xff\xff\x01\x04\x00\x00\x00\x00\x00\x00\x00";
 
     fn sample() -> Self {
-        let (key, record) = ("a".to_owned(), Some(FormerTenant { deleted: 4 }));
+        let key = "a".to_owned();
+        let record = Some(FormerTenant { deleted: 4 });
         Edit { key, record }
     }
 }
@@ -185,7 +189,8 @@ fn a_deletion_removes_all_of_one_tenant_in_steps() {
     );
     cluster.decide(&step(true)).unwrap();
     let has = |image: &Image, id| {
-        let (topics, users) = (image.topics_of(id).count(), image.users_of(id).count());
+        let topics = image.topics_of(id).count();
+        let users = image.users_of(id).count();
         (
             image.tenant(id).is_some(),
             topics,
@@ -209,7 +214,9 @@ fn a_deletion_removes_the_quotas_of_the_tenants_users() {
         client_id: EntityName::Default,
     };
     for user in ["a", "a/u", "ab/u"] {
-        let (entity, values, removed) = (entity(user), [Some(1_f64.to_bits()); 4], [false; 4]);
+        let entity = entity(user);
+        let values = [Some(1_f64.to_bits()); 4];
+        let removed = [false; 4];
         let set = ClientQuota { values };
         let command = AlterClientQuota {
             entity,

@@ -25,7 +25,8 @@ fn head(generation: u64, start: i64, end: i64) -> TierHead {
 }
 
 fn requests(era: u64, leader_epoch: i32, changes: &[HeadChange]) -> ChangeTierHeads {
-    let (key, leader_epoch) = (KEY, LeaderEpoch(leader_epoch));
+    let key = KEY;
+    let leader_epoch = LeaderEpoch(leader_epoch);
     ChangeTierHeads(
         changes
             .iter()
@@ -173,7 +174,8 @@ fn tiering_is_refused_with_the_reason() {
         assert!(refusal.message.contains(reason), "{refusal}");
     }
     let (mut cluster, _) = tiered();
-    let (name, id) = ("_audit".to_owned(), TopicId([9; 16]));
+    let name = "_audit".to_owned();
+    let id = TopicId([9; 16]);
     let internal = Command::CreateTopic {
         name,
         id,

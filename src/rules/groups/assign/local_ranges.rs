@@ -40,8 +40,8 @@ impl LocalRanges {
                 return Progress::Finished;
             }
             let topic = self.visits % spec.topic_count();
-            let (partitions, readers) =
-                (spec.partitions(topic), &spec.subscribed_by[topic as usize]);
+            let partitions = spec.partitions(topic);
+            let readers = &spec.subscribed_by[topic as usize];
             let cost = 4 + readers.len() + partitions.len();
             let family = self.families.entry((partitions.len(), readers.clone()));
             let family = family.or_insert_with(|| Family {

@@ -179,7 +179,8 @@ impl GroupSpec {
         member: usize,
     ) {
         let own = self.members[member].subscription as usize;
-        let (topic, member) = (index(topic), index(member));
+        let topic = index(topic);
+        let member = index(member);
         if self.subscriptions[own].binary_search(&topic).is_err() {
             return;
         }
@@ -248,7 +249,8 @@ impl Computation {
 
     /// Continues until the budget is used up.
     pub fn step(&mut self, work: &mut Work) -> Progress {
-        let (spec, owners) = (&self.spec, &mut self.owners);
+        let spec = &self.spec;
+        let owners = &mut self.owners;
         let progress = match &mut self.method {
             Method::Uniform(uniform) => uniform.step(spec, owners, work),
             Method::Range(range) => range.step(spec, owners, work),

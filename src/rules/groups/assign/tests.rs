@@ -97,7 +97,8 @@ fn members_of_one_subscription_get_the_same_number_and_keep_what_they_can() {
         let spec = any_group(&mut Dice::new(seed), 1);
         let owners = run(Assignor::Uniform, &spec, u32::MAX);
         let loads = loads(&spec, &owners);
-        let (fewest, most) = (loads.iter().min().unwrap(), loads.iter().max().unwrap());
+        let fewest = loads.iter().min().unwrap();
+        let most = loads.iter().max().unwrap();
         assert!(most - fewest <= 1, "seed {seed}: {loads:?}");
 
         let kept = spec.owners.iter().zip(&owners);
@@ -105,7 +106,8 @@ fn members_of_one_subscription_get_the_same_number_and_keep_what_they_can() {
             .filter(|(was, is)| was == is && **was != NOBODY)
             .count();
         let before = self::loads(&spec, &spec.owners);
-        let (each, extra) = (owners.len() / loads.len(), owners.len() % loads.len());
+        let each = owners.len() / loads.len();
+        let extra = owners.len() % loads.len();
         let above = before.iter().filter(|load| **load > each).count();
         let possible: usize = before.iter().map(|load| each.min(*load)).sum();
         assert_eq!(
@@ -153,10 +155,8 @@ fn ranges_follow_the_order_of_the_members() {
             let partitions = spec.partitions(topic);
             let mut expected = Vec::new();
             for (place, member) in subscribers.iter().enumerate() {
-                let (each, extra) = (
-                    partitions.len() / subscribers.len(),
-                    partitions.len() % subscribers.len(),
-                );
+                let each = partitions.len() / subscribers.len();
+                let extra = partitions.len() % subscribers.len();
                 let length = each + usize::from(place < extra);
                 expected.extend(std::iter::repeat_n(*member, length));
             }
@@ -278,7 +278,8 @@ fn the_ranges_of_one_large_topic_are_rearranged_in_steps() {
     let subscription = spec.add_subscription(vec![0]);
     spec.add_member(subscription, Some(0));
     spec.set_racks(0, std::iter::repeat(1));
-    let (mut computation, mut steps) = (Computation::new(Assignor::Range, spec), 0);
+    let mut computation = Computation::new(Assignor::Range, spec);
+    let mut steps = 0;
     while computation.step(&mut Work::new(100)) == Progress::Unfinished {
         steps += 1;
     }

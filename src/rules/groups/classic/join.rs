@@ -137,7 +137,8 @@ impl ClassicGroup {
     }
 
     fn join_as_new(&mut self, join: Join<'_>, turn: &mut Turn<'_>) {
-        let (caller, instance) = (join.caller, join.instance());
+        let caller = join.caller;
+        let instance = join.instance();
         let id = new_member_id(instance.unwrap_or(caller.client_id), caller.random);
         let known = instance.and_then(|name| self.members.of_instance(name));
         if let Some(known) = known.cloned() {
@@ -162,7 +163,8 @@ impl ClassicGroup {
             self.protocol_type = Some((&*join.request.protocol_type).into());
         }
         self.leader.get_or_insert_with(|| id.clone());
-        let (client_id, client_host) = (join.caller.client_id, join.caller.client_host);
+        let client_id = join.caller.client_id;
+        let client_host = join.caller.client_host;
         let mut member = ClassicMember::new(join.instance(), client_id, client_host, Vec::new());
         member.is_new = true;
         member.session_ends = turn.context.now + NEW_MEMBER_TIMEOUT;
@@ -280,7 +282,9 @@ impl ClassicGroup {
 pub(crate) fn new_member_id(name: &str, random: u128) -> MemberId {
     let name = &name[..name.floor_char_boundary(ID_NAME_BYTES_MAX)];
     let [a, b, c, d] = [96, 80, 64, 48].map(|shift| random >> shift);
-    let (b, c, d) = (b & 0xffff, c & 0xffff, d & 0xffff);
+    let b = b & 0xffff;
+    let c = c & 0xffff;
+    let d = d & 0xffff;
     let end = random & 0xffff_ffff_ffff;
     format!("{name}-{a:08x}-{b:04x}-{c:04x}-{d:04x}-{end:012x}").into()
 }

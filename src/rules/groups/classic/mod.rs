@@ -188,7 +188,8 @@ impl ClassicGroup {
 
     /// Ends the sessions and phases whose time is up.
     pub(crate) fn elapsed(&mut self, turn: &mut Turn<'_>) {
-        let (now, before) = (turn.context.now, self.members.len());
+        let now = turn.context.now;
+        let before = self.members.len();
         self.store_silence(turn);
         self.pending.retain(|_, ends| *ends > now);
         let lost = self.members.iter().filter_map(|(id, member)| {

@@ -44,7 +44,8 @@ impl ClassicGroup {
         if is_due.is_none() && !loaded.has_marks {
             return;
         }
-        let (mut is_changed, mut has_marks) = (false, false);
+        let mut is_changed = false;
+        let mut has_marks = false;
         for (id, stored) in loaded.group.members.iter_mut() {
             let live = self.members.get(id);
             let silent_ms = match is_due {
@@ -116,7 +117,8 @@ impl ClassicGroup {
                 metadata: (&*stored.subscription).into(),
             };
             let instance = stored.group_instance_id.as_deref();
-            let (client_id, client_host) = (&*stored.client_id, &*stored.client_host);
+            let client_id = &*stored.client_id;
+            let client_host = &*stored.client_host;
             let mut member = ClassicMember::new(instance, client_id, client_host, vec![protocol]);
             member.session_timeout_ms = stored.session_timeout;
             member.rebalance_timeout_ms = match stored.rebalance_timeout {

@@ -138,7 +138,8 @@ impl ConsumerGroup {
 
 /// Converts a member, with all partitions that it may still use.
 fn migrant(id: MemberId, member: Member, topics: &dyn Topics) -> Migrant {
-    let (profile, current) = (member.profile, member.current);
+    let profile = member.profile;
+    let current = member.current;
     let mut held: Vec<PartitionId> = { current.assigned.iter().chain(&current.revoking) }
         .map(|held| held.partition)
         .collect();

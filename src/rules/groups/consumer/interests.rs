@@ -116,7 +116,8 @@ impl Interests {
         topics: &dyn Topics,
     ) -> Rc<Subscription> {
         if let Some((known, members)) = self.subscriptions.get_key_value(&subscription) {
-            let (known, members) = (known.clone(), members + 1);
+            let known = known.clone();
+            let members = members + 1;
             self.subscriptions.insert(known.clone(), members);
             return known;
         }
@@ -265,7 +266,8 @@ fn hash(name: &str, seen: Option<TopicSnapshot>) -> u64 {
     let Some(seen) = seen else {
         return 0;
     };
-    let (id, partitions) = (seen.id.0, seen.partitions.to_be_bytes());
+    let id = seen.id.0;
+    let partitions = seen.partitions.to_be_bytes();
     let bytes = name.bytes().chain(id).chain(partitions);
     // FNV-1a, followed by a step that spreads each bit over the whole value.
     let hash = bytes.fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| {

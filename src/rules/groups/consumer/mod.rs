@@ -263,7 +263,8 @@ impl ConsumerGroup {
             self.settle_epoch(turn);
             return None;
         }
-        let (now, topics) = (turn.context.now, turn.context.topics);
+        let now = turn.context.now;
+        let topics = turn.context.topics;
         if let Some(expression) = self.next_pattern(turn) {
             return Some(Job::Match(PatternSearch::new(&expression, topics, work)));
         }
@@ -292,7 +293,8 @@ impl ConsumerGroup {
     /// The next regular expression to compare with the topics. New expressions come first and at
     /// once; the others are compared together at intervals.
     fn next_pattern(&mut self, turn: &mut Turn<'_>) -> Option<Rc<str>> {
-        let (now, version) = (turn.context.now, turn.context.topics.version());
+        let now = turn.context.now;
+        let version = turn.context.topics.version();
         let oldest = { self.interests.patterns() }
             .min_by_key(|(_, matches)| matches.map(|matches| matches.version));
         let (expression, matches) = oldest?;

@@ -34,7 +34,8 @@ impl<M: Enrolled> Roster<'_, M> {
         (epoch, held): (i32, Owned<'_>),
         new_id: impl Fn() -> MemberId,
     ) -> Result<Sender, MemberRefusal> {
-        let (known, joins) = (self.members.get_key_value(id), epoch == JOIN);
+        let known = self.members.get_key_value(id);
+        let joins = epoch == JOIN;
         let checked = |id: &MemberId, member: &M| {
             check_epoch(member.current(), epoch, held).map(|()| Sender::Known(id.clone()))
         };

@@ -303,7 +303,8 @@ impl Groups {
         context: &Context<'_>,
         answer: impl Fn(TopicResults) -> Answer,
     ) -> Outcome {
-        let (id, committer) = (commit.group, &commit.committer);
+        let id = commit.group;
+        let committer = &commit.committer;
         let known = commit.known(context);
         let is_new = !self.by_id.contains_key(id);
         if known.is_empty() || is_new && committer.generation >= 0 {

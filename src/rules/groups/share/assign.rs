@@ -5,7 +5,8 @@ use std::cmp::Reverse;
 /// Changes the partitions of each member as little as it can. Each partition gets a member, each
 /// member gets a partition, and the members differ by at most one.
 pub(super) fn spread(partitions: u32, members: &mut [Vec<u32>]) {
-    let (count, size) = (partitions as usize, members.len());
+    let count = partitions as usize;
+    let size = members.len();
     assert!(
         count > 0 && size > 0,
         "{count} partitions for {size} members"
@@ -53,7 +54,9 @@ mod tests {
     #[test]
     fn shared_partitions_are_covered_evenly_and_stay() {
         for seed in 0..200 {
-            let (mut dice, mut members, mut partitions) = (Dice::new(seed), vec![Vec::new()], 1);
+            let mut dice = Dice::new(seed);
+            let mut members = vec![Vec::new()];
+            let mut partitions = 1;
             for _ in 0..40 {
                 let before = members.clone();
                 let change = dice.below(4);

@@ -137,7 +137,9 @@ impl ShareGroup {
         request: &ShareGroupHeartbeatRequest<'_>,
         turn: &mut Turn<'_>,
     ) -> Result<ShareGroupHeartbeatResponse<'static>, MemberRefusal> {
-        let (id, now, settings) = (&*request.member_id, turn.context.now, settings(turn));
+        let id = &*request.member_id;
+        let now = turn.context.now;
+        let settings = settings(turn);
         self.admit(id, request.member_epoch, settings.max_size)?;
         let mut response = ShareGroupHeartbeatResponse {
             member_id: Some(id.to_owned().into()),
@@ -212,7 +214,8 @@ impl ShareGroup {
             return Ok(());
         };
         let names: BTreeSet<Rc<str>> = names.iter().map(Rc::from).collect();
-        let (names, known) = (Vec::from_iter(names), self.members.get(&*request.member_id));
+        let names = Vec::from_iter(names);
+        let known = self.members.get(&*request.member_id);
         if known.is_some_and(|known| known.topics == names) {
             return Ok(());
         }
@@ -238,7 +241,8 @@ impl ShareGroup {
     }
 
     fn assign_if_due(&mut self, turn: &mut Turn<'_>) {
-        let (topics, basis) = (turn.context.topics, &mut self.basis);
+        let topics = turn.context.topics;
+        let basis = &mut self.basis;
         if basis.is_current && basis.topics_version == topics.version() {
             return;
         }

@@ -49,7 +49,8 @@ impl Groups {
         event: ShareEvent<'_>,
         request: &ShareGroupHeartbeatRequest<'_>,
     ) -> Outcome {
-        let (caller, answer) = (event.0, answer!(ShareHeartbeat ShareGroupHeartbeatResponse));
+        let caller = event.0;
+        let answer = answer!(ShareHeartbeat ShareGroupHeartbeatResponse);
         if let Err(refusal) = check(request) {
             return self.answer(caller.ticket, answer(Err(refusal)));
         }

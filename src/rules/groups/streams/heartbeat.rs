@@ -92,7 +92,8 @@ pub fn check_streams_heartbeat(request: &Beat<'_>) -> Result<(), Box<StreamsBeat
 }
 
 fn check_fields(request: &Beat<'_>) -> Result<(), MemberRefusal> {
-    let (epoch, lists) = (request.member_epoch, task_lists(request));
+    let epoch = request.member_epoch;
+    let lists = task_lists(request);
     let given = lists.iter().filter(|list| list.is_some()).count();
     let has_none = lists
         .iter()
@@ -284,7 +285,8 @@ impl StreamsGroup {
         request: &Beat<'_>,
         turn: &Turn<'_>,
     ) -> Result<Option<AppTopology>, MemberRefusal> {
-        let (max, is_new) = (settings(turn).max_size, matches!(sender, Sender::New(_)));
+        let max = settings(turn).max_size;
+        let is_new = matches!(sender, Sender::New(_));
         if is_new && turn.is_full {
             return Err(no_room());
         }

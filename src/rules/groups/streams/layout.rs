@@ -62,7 +62,8 @@ impl TaskLayout {
         let mut counts = topology.repartition_counts(source, existing);
         counts.extend(sources.iter().map(|name| (Rc::clone(name), source(name))));
         copartition(topology, &mut counts, existing)?;
-        let (mut task_counts, mut managed) = (Vec::new(), BTreeMap::new());
+        let mut task_counts = Vec::new();
+        let mut managed = BTreeMap::new();
         for part in &topology.parts {
             let widest = part
                 .inputs()

@@ -140,7 +140,8 @@ impl StreamsGroup {
     /// Follows the topics, the members and the settings with an epoch, and then with a target.
     fn go_on(&mut self, turn: &mut Turn<'_>) {
         self.follow_topics(turn);
-        let (now, settings) = (turn.context.now, settings(turn));
+        let now = turn.context.now;
+        let settings = settings(turn);
         let is_same = self.basis.0 == self.layout.task_counts && self.basis.1 == settings.standbys;
         if std::mem::take(&mut self.has_changed) || !is_same && !self.members.is_empty() {
             self.basis = (self.layout.task_counts.clone(), settings.standbys);

@@ -30,7 +30,8 @@ impl StreamsGroup {
         if !committer.is_transactional && committer.version < EPOCH_FROM {
             return Err(ErrorCode::UnsupportedVersion);
         }
-        let (mut tasks, mut foreign) = (Vec::new(), BTreeSet::new());
+        let mut tasks = Vec::new();
+        let mut foreign = BTreeSet::new();
         for (topic, partition) in partitions.iter().copied() {
             let name = turn.context.topics.by_id(topic).map_or("", |it| it.name);
             let readers = self.topology.readers_of(name).iter().copied();

@@ -48,7 +48,8 @@ fn member_key<'a>(group: &'a str, member: &'a str) -> StreamsMemberKey<'a> {
 }
 
 pub(super) fn put_member(id: &str, member: &StreamsMember, turn: &mut Turn<'_>) {
-    let (profile, current) = (&member.profile, &member.current);
+    let profile = &member.profile;
+    let current = &member.current;
     let lists = [(&current.assigned, false), (&current.revoking, true)].into_iter();
     let tasks = lists.flat_map(|(list, is_revoking)| {
         list.iter().map(move |held| {

@@ -33,7 +33,8 @@ impl Groups {
         if let Err(beat) = check_streams_heartbeat(request) {
             return self.answer(caller.ticket, Answer::StreamsHeartbeat(beat));
         }
-        let (id, joins) = (&*request.group_id, request.member_epoch == JOIN);
+        let id = &*request.group_id;
+        let joins = request.member_epoch == JOIN;
         let is_new = joins && !self.by_id.contains_key(id);
         let refusal = if self.settings.streams.is_none() {
             let message = "Streams groups need cluster version 5: run streambus cluster upgrade finalize once all nodes are upgraded.";

@@ -84,9 +84,12 @@ impl StickyAssignment {
         let mut ranked: Vec<_> = members.into_iter().map(rank).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
         let members: Vec<_> = ranked.into_iter().map(|(_, member)| member).collect();
-        let (mut slots, mut order, mut total) = (Vec::new(), Vec::new(), 0);
+        let mut slots = Vec::new();
+        let mut order = Vec::new();
+        let mut total = 0;
         for (subtopology, (count, standbys)) in (0..).zip(parts) {
-            let (own, copies) = (order.len(), threads.len().min(1 + standbys));
+            let own = order.len();
+            let copies = threads.len().min(1 + standbys);
             order.extend((0..*count).map(|partition| StreamsTask {
                 subtopology,
                 partition,
@@ -195,7 +198,8 @@ impl StickyAssignment {
         let mut suited = self.slot(task).map_or_default(|it| it.suited.clone());
         suited.sort_unstable();
         for (affinity, member) in suited.iter().copied() {
-            let (load, (share, extras)) = (self.targets[member].len(), self.quota);
+            let load = self.targets[member].len();
+            let (share, extras) = self.quota;
             if self.phase == StickyPhase::KeepStandbys {
                 if load < self.total_quota && self.may_give(task, member, usize::MAX) {
                     self.give(task, member);

@@ -85,7 +85,8 @@ pub fn topics_of_topology<'a>(topology: &wire::Topology<'a>) -> Vec<Cow<'a, str>
 
 /// Counts what a topology has, and stops at a limit. Returns about the memory that it would take.
 pub(super) fn check_size(topology: &wire::Topology<'_>) -> Result<usize, MemberRefusal> {
-    let (mut entries, mut bytes) = (0, 0);
+    let mut entries = 0;
+    let mut bytes = 0;
     let mut count = |more_entries: usize, more_bytes: usize| {
         (entries, bytes) = (entries + more_entries, bytes + more_bytes);
         let fits = topology.subtopologies.len() <= SUBTOPOLOGIES_MAX;
@@ -174,7 +175,8 @@ impl AppTopology {
         source: impl Fn(&str) -> i32,
         existing: impl Fn(&str) -> Option<i32>,
     ) -> BTreeMap<Rc<str>, i32> {
-        let (mut counts, mut open) = (BTreeMap::new(), BTreeSet::new());
+        let mut counts = BTreeMap::new();
+        let mut open = BTreeSet::new();
         for (place, part) in (0..).zip(&self.parts) {
             open.extend(part.sources.iter().map(|name| (source(name), place)));
             for topic in &part.repartitions {

@@ -150,7 +150,8 @@ fn long_lists_come_in_parts() {
             ..Commit::default()
         });
     }
-    let (mut listed, mut after) = (Vec::new(), None);
+    let mut listed = Vec::new();
+    let mut after = None;
     let request = ListGroupsRequest::default();
     let mut parts = 0;
     loop {
@@ -286,7 +287,8 @@ fn offsets_are_deleted_where_no_member_reads() {
     let mut stage = stage();
     stage.create_topic("other", 2, 1);
     let delete = |stage: &mut Stage, topic: &str| delete_offsets(stage, "group", topic);
-    let (ok, unknown) = (ErrorCode::None, ErrorCode::UnknownTopicOrPartition);
+    let ok = ErrorCode::None;
+    let unknown = ErrorCode::UnknownTopicOrPartition;
     assert_eq!(delete(&mut stage, "topic"), [ErrorCode::GroupIdNotFound]);
     stage.commit(Commit {
         group: "",

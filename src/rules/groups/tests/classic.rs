@@ -74,7 +74,8 @@ fn members_join_and_share_what_the_leader_assigns() {
         "a member came: the delay is extended once"
     );
     stage.pass(1);
-    let (to_first, to_second) = (stage.joined(first_join), stage.joined(second_join));
+    let to_first = stage.joined(first_join);
+    let to_second = stage.joined(second_join);
     assert_eq!((to_first.error_code, to_second.error_code), (OK, OK));
     assert_eq!((to_first.generation_id, to_second.generation_id), (1, 1));
     assert_eq!((&*to_first.leader, &*to_second.leader), (&*first, &*first));

@@ -467,7 +467,8 @@ fn offsets_are_committed_for_what_a_member_has() {
     let kept = stage.accepted(Beat::of("one", 1)).assigned.unwrap();
     stage.accepted(Beat::of("one", 1).owning(&kept));
     let given = stage.accepted(Beat::of("two", 2)).assigned.unwrap();
-    let (kept, given) = (kept[0].1, given[0].1);
+    let kept = kept[0].1;
+    let given = given[0].1;
     for (member, epoch, partition, version, expected) in [
         ("one", 2, kept, 9, ErrorCode::None),
         ("one", 1, kept, 9, ErrorCode::None),

@@ -32,7 +32,8 @@ fn long_names_are_refused() {
         ),
     ] {
         let name = &*"x".repeat(bytes);
-        let (instance, topics) = (Some(name), vec![name; 4_096]);
+        let instance = Some(name);
+        let topics = vec![name; 4_096];
         let plain = Beat::joining("m", &["topic"]);
         for beat in [
             Beat {

@@ -257,7 +257,8 @@ impl Model {
             }
             Group::Classic(_) | Group::Share(_) | Group::Streams(_) => None,
         };
-        let (live, again) = (group(&self.stage), group(&replayed));
+        let live = group(&self.stage);
+        let again = group(&replayed);
         assert!(
             live == again,
             "the log brings {} back, not {}",

@@ -409,7 +409,8 @@ fn a_static_member_keeps_its_tasks_and_endpoints_follow() {
     };
     (again.has, again.granted) = Default::default();
     assert!(shown(&again.beat(&mut stage)).starts_with("111 Instance one is still used"));
-    let (had, rebalances) = (threads[0].has.clone(), stage.rebalances);
+    let had = threads[0].has.clone();
+    let rebalances = stage.rebalances;
     threads[0].leave(&mut stage, -2);
     let user_endpoint = Some(Endpoint {
         host: "here".into(),
@@ -522,7 +523,8 @@ fn the_records_keep_their_bytes() {
 
 /// Threads join, leave, lose answers and give up tasks late, and the coordinator restarts.
 fn come_and_go(seed: u64) {
-    let (mut dice, mut stage) = (Dice::new(seed), stage(2));
+    let mut dice = Dice::new(seed);
+    let mut stage = stage(2);
     let mut threads =
         ["a1", "a2", "a3", "b1", "b2", "c1", "d1"].map(|id| AppThread::new(id, "a +a, c +c, b"));
     for _ in 0..300 {

@@ -168,7 +168,8 @@ impl World {
     fn controller_steps(self, bounds: Bounds, next: &mut Vec<World>) {
         let place = self.place;
         for node in nodes(place.members()) {
-            let (bit, leads) = (1 << node, usize::from(place.leader) == node);
+            let bit = 1 << node;
+            let leads = usize::from(place.leader) == node;
             if place.epoch < bounds.epochs {
                 let elected = Place {
                     leader: node as u8,
@@ -229,7 +230,8 @@ impl World {
             epoch: (self.logs[node].iter().rfind(|epoch| **epoch > 0))
                 .map(|epoch| LeaderEpoch((*epoch).into())),
         };
-        let (mut check, mut members) = (LogCheck::default(), Vec::new());
+        let mut check = LogCheck::default();
+        let mut members = Vec::new();
         for node in nodes(heard).filter(|node| *node != own) {
             if !planted::on("describe-before-the-epoch") && self.epochs[node] != place.epoch {
                 return false;
@@ -264,9 +266,11 @@ impl World {
 
     /// Returns the steps of a node that believes that it leads. `None` if one loses a record.
     fn leader_steps(self, own: usize, bounds: Bounds, next: &mut Vec<World>) -> Option<()> {
-        let (leader, log) = (self.leaders[own]?, self.logs[own]);
+        let leader = self.leaders[own]?;
+        let log = self.logs[own];
         let mut with = |change: &dyn Fn(&mut World, &mut Leader)| {
-            let (mut world, mut leader) = (self, leader);
+            let mut world = self;
+            let mut leader = leader;
             change(&mut world, &mut leader);
             world.leaders[own] = Some(leader);
             next.push(world);
@@ -313,7 +317,8 @@ impl World {
             end.map(|end| Offset(end.into()))
         };
         for goal in [0, spare as usize] {
-            let (ends, committed) = (nodes(leader.place.in_sync), leader.committed.into());
+            let ends = nodes(leader.place.in_sync);
+            let committed = leader.committed.into();
             if leader
                 .slack()
                 .ask(goal, ends.map(end_of), Offset(committed))
@@ -340,7 +345,8 @@ impl World {
 /// The number of states, or the first one in which an acknowledged record is lost.
 fn search(bounds: Bounds) -> Result<usize, String> {
     let mut seen: HashSet<World, rustc_hash::FxBuildHasher> = HashSet::default();
-    let (mut open, mut next) = (std::collections::VecDeque::from([World::new()]), Vec::new());
+    let mut open = std::collections::VecDeque::from([World::new()]);
+    let mut next = Vec::new();
     while let Some(world) = open.pop_front() {
         world.controller_steps(bounds, &mut next);
         for node in 0..NODES {

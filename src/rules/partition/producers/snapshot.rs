@@ -58,7 +58,8 @@ impl Producers {
 
     /// Encodes the producers. Empty if there are none.
     pub fn encode(&self) -> Vec<u8> {
-        let (mut out, mut encode_some) = (Vec::new(), self.encoder());
+        let mut out = Vec::new();
+        let mut encode_some = self.encoder();
         while encode_some(&mut out) {}
         out
     }
@@ -67,7 +68,8 @@ impl Producers {
     /// first. A call returns whether there are more.
     pub fn encoder(&self) -> impl FnMut(&mut Vec<u8>) -> bool + use<> {
         let bytes_max = HEADER_BYTES + self.len() * PRODUCER_BYTES_MAX;
-        let (mut pages, mut count) = (Vec::from(self.by_id.pages()).into_iter(), 0_u32);
+        let mut pages = Vec::from(self.by_id.pages()).into_iter();
+        let mut count = 0_u32;
         move |out| {
             let page = pages.next().unwrap_or_default();
             for (id, producer) in page.iter().filter(|(_, one)| one.has_written()) {
@@ -198,8 +200,10 @@ impl Producer {
         let mut producer = Producer::new(input.epoch()?, input.i64()?);
         let mut timestamp_ms = -1;
         producer.window = input.window(|input| {
-            let (base_sequence, last_sequence) = (input.sequence()?, input.sequence()?);
-            let (base_offset, last_offset) = (input.offset()?, input.offset()?);
+            let base_sequence = input.sequence()?;
+            let last_sequence = input.sequence()?;
+            let base_offset = input.offset()?;
+            let last_offset = input.offset()?;
             timestamp_ms = input.i64()?;
             let record_count = i32::try_from(last_offset.0 - base_offset.0).ok()?;
             (add_sequence(base_sequence, record_count) == last_sequence).then_some(WindowBatch {

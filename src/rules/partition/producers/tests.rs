@@ -51,7 +51,8 @@ fn offer(producers: &mut Producers, log_end: &mut i64, batch: ProducerBatch) -> 
 #[test]
 fn verdicts_follow_the_table() {
     // Proves each rule of KIP-98 in turn: (batch, verdict) over one partition.
-    let (mut producers, mut end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut end = 0;
     let table = [
         (batch(1, 0, 0, 10), Verdict::New),
         (batch(1, 0, 10, 5), Verdict::New),
@@ -98,7 +99,8 @@ fn verdicts_follow_the_table() {
 fn what_was_refused_for_want_of_space_comes_first_when_it_is_tried_again() {
     // Proves that a producer with nothing in the log keeps its order across a refusal, and that a
     // known producer, or one with a new epoch, is checked as usual.
-    let (mut producers, mut end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut end = 0;
     producers.refused(&batch(1, 0, 3, 2), 1_000);
     producers.refused(&batch(1, 0, 1, 2), 1_000);
     producers.refused(&batch(1, 0, 5, 2), 1_000);
@@ -139,7 +141,8 @@ fn what_was_refused_for_want_of_space_comes_first_when_it_is_tried_again() {
 #[test]
 fn window_holds_five_batches() {
     // Proves that the fifth last batch is still a duplicate and the sixth last is not.
-    let (mut producers, mut end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut end = 0;
     for sequence in 0..6 {
         assert_eq!(
             offer(&mut producers, &mut end, batch(9, 0, sequence, 1)),
@@ -163,7 +166,8 @@ fn window_holds_five_batches() {
 #[test]
 fn sequences_wrap_to_zero() {
     // Proves that after i32::MAX comes 0, within a batch and between batches.
-    let (mut producers, mut end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut end = 0;
     assert_eq!(
         offer(&mut producers, &mut end, batch(1, 0, i32::MAX - 1, 4)),
         Verdict::New
@@ -178,7 +182,8 @@ fn sequences_wrap_to_zero() {
 /// Producers of each kind: idempotent, within a transaction, after one, after one in a new epoch,
 /// and after an operator's abort.
 fn all_kinds() -> (Producers, i64) {
-    let (mut producers, mut log_end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut log_end = 0;
     for id in 0..5 {
         for sequence in 0..7 {
             let transactional = id > 0;
@@ -216,12 +221,15 @@ fn state_survives_encoding() {
 
 #[test]
 fn an_encoder_keeps_its_time_while_producers_come_write_and_go() {
-    let (mut producers, mut end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut end = 0;
     for id in 0..1_000 {
         offer(&mut producers, &mut end, batch(id, 0, 0, 1));
     }
-    let (then, mut encode_some) = (producers.encode(), producers.encoder());
-    let (mut out, mut steps) = (Vec::new(), 0);
+    let then = producers.encode();
+    let mut encode_some = producers.encoder();
+    let mut out = Vec::new();
+    let mut steps = 0;
     while encode_some(&mut out) {
         offer(&mut producers, &mut end, batch(900 - steps, 0, 1, 1));
         offer(&mut producers, &mut end, batch(2_000 + steps, 0, 0, 1));
@@ -269,11 +277,13 @@ fn the_format_before_transactions_is_read() {
 fn a_log_says_what_its_batches_said_when_they_came() {
     // Proves that replaying the log from any snapshot, markers included, gives the same state as
     // appending did.
-    let (mut producers, mut log_end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut log_end = 0;
     let mut log: Vec<Vec<u8>> = Vec::new();
     let mut snapshots = vec![producers.encode()];
     for round in 0..12 {
-        let (id, epoch) = (round % 3, i16::try_from(round / 6).unwrap());
+        let id = round % 3;
+        let epoch = i16::try_from(round / 6).unwrap();
         let sequence = i32::try_from(round % 6 / 3 * 2).unwrap();
         let written = ProducerBatch {
             record_count: 2,
@@ -321,7 +331,8 @@ fn a_log_says_what_its_batches_said_when_they_came() {
 fn the_last_batches_of_each_producer_are_known() {
     // Proves which batch headers compaction must keep: those of the five batches that a producer
     // may send again. Kafka keeps only the last one.
-    let (mut producers, mut log_end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut log_end = 0;
     let six = (0..6).map(|sequence| batch(1, 0, sequence, 1));
     for written in six.chain([batch(2, 0, 0, 1)]) {
         offer(&mut producers, &mut log_end, written);
@@ -362,7 +373,8 @@ fn no_bytes_are_too_much_for_the_decoder() {
         assert!(read.len() <= bytes.len());
         assert_eq!(Producers::decode(&read.encode()).as_ref(), Some(&read));
         for view in read.views() {
-            let (id, epoch) = (view.producer_id.0, view.producer_epoch.0);
+            let id = view.producer_id.0;
+            let epoch = view.producer_epoch.0;
             for base_sequence in [0, i32::MAX] {
                 offer(&mut read, &mut 90, batch(id, epoch, base_sequence, 2));
             }
@@ -372,7 +384,8 @@ fn no_bytes_are_too_much_for_the_decoder() {
 
 #[test]
 fn a_reset_forgets_all_producers_but_those_with_open_transactions() {
-    let (mut producers, mut log_end) = (Producers::default(), 0);
+    let mut producers = Producers::default();
+    let mut log_end = 0;
     offer(&mut producers, &mut log_end, batch(1, 5, 0, 1));
     offer(&mut producers, &mut log_end, transactional(2, 0, 0));
     assert_ne!(producers.check(&batch(1, 5, 0, 1)), Verdict::New);

@@ -141,7 +141,8 @@ fn random_clusters_settle_without_an_overfull_disk() {
                 .wrapping_add(1);
             usize::try_from(state >> 33).unwrap() % limit
         };
-        let (nodes, cores) = (2 + below(4), 1 + below(3));
+        let nodes = 2 + below(4);
+        let cores = 1 + below(3);
         let rooms: Vec<Vec<u64>> = (0..nodes)
             .map(|_| (0..=below(3)).map(|_| 300 + below(3_000) as u64).collect())
             .collect();
@@ -161,7 +162,8 @@ fn random_clusters_settle_without_an_overfull_disk() {
         // What one plan frees, the next may use.
         for round in 0.. {
             let moves = layout.rebalanced(100_000);
-            let (earlier, later) = (used(&layout).concat(), used(&layout.after(&moves)).concat());
+            let earlier = used(&layout).concat();
+            let later = used(&layout.after(&moves)).concat();
             for ((earlier, later), room) in earlier.iter().zip(later).zip(rooms.concat()) {
                 assert!(later <= *earlier || later * 10 <= room * 9, "seed {seed}");
             }

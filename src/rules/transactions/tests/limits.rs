@@ -22,7 +22,8 @@ fn ids_and_partitions_are_limited_by_the_bytes_of_the_core() {
         (BYTES_MAX, ID, more(), Some(Refusal::TooMany)),
         (BYTES_MAX, ID, end(producer(1, 0), true, V1), None),
     ] {
-        let (mut rig, core) = (Rig::new(), CoreMemory::default());
+        let mut rig = Rig::new();
+        let core = CoreMemory::default();
         rig.coordinator = rig.coordinator.sharing(&core);
         rig.init(None);
         rig.begin(producer(1, 0), V1);

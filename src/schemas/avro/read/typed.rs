@@ -126,7 +126,8 @@ impl<'a> AvroReader<'a, '_, false> {
             }
             Shape::Union(branches) => {
                 let branch = *self.choice(branches, "branches of the union")?;
-                let (label, value) = (schema.types[branch].label(), self.datum(branch, depth)?);
+                let label = schema.types[branch].label();
+                let value = self.datum(branch, depth)?;
                 if schema.is_optional(branches) || value == Datum::Null {
                     return Ok(value);
                 }

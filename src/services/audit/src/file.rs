@@ -114,7 +114,9 @@ impl RotatedFile {
             self.pruned = Instant::now();
             self.prune()?;
         }
-        let (mut size, mut bytes, mut last) = (self.file.metadata()?.len(), Vec::new(), *b"\n");
+        let mut size = self.file.metadata()?.len();
+        let mut bytes = Vec::new();
+        let mut last = *b"\n";
         // A crash or a full disk may have left half a line.
         if size > 0 {
             self.file.read_exact_at(&mut last, size - 1)?;

@@ -162,7 +162,8 @@ impl Drop for Backlog {
         }
         // The cores have stopped, so the topic takes nothing more.
         let file = RotatedFile::open(&self.path, &self.audit);
-        let (events, path) = (self.batch.len(), self.path.display());
+        let events = self.batch.len();
+        let path = self.path.display();
         let file = file.map_err(|error| error.to_string());
         match file.and_then(|mut file| file.write(&self.batch)) {
             Ok(()) => tracing::warn!(events, %path, "the last audit events are in a file"),
@@ -192,10 +193,12 @@ mod tests {
 
     #[test]
     fn an_event_outlasts_the_panics_of_its_writer() {
-        let (home, mut config) = (tempfile::tempdir().unwrap(), Config::default());
+        let home = tempfile::tempdir().unwrap();
+        let mut config = Config::default();
         config.data.dir = home.path().display().to_string();
         config.audit.output = AuditOutput::Topic;
-        let (metrics, (attempts, attempted)) = (Registry::new(), channel());
+        let metrics = Registry::new();
+        let (attempts, attempted) = channel();
         let (queue, lines) = audit_queue(&metrics, 1_000, false);
         let writer = start(&config, lines, Arc::new(FaultyNode(attempts)), &metrics).unwrap();
         let actor = Actor {

@@ -80,10 +80,8 @@ impl AuditTopic {
             in_flight_max: 1,
             ..ProducerConfig::default()
         };
-        let (mut producer, partition) = (
-            client.producer(config),
-            TopicPartition::new(&*self.topic.name, 0),
-        );
+        let mut producer = client.producer(config);
+        let partition = TopicPartition::new(&*self.topic.name, 0);
         for line in lines {
             producer.send(&partition, None, line.as_bytes()).await?;
         }

@@ -73,9 +73,11 @@ impl Admission {
         while !self.make_room(Instant::now()) {
             sleep(FULL_PAUSE).await;
         }
-        let (mut table, (closer, evicted)) = (lock(&self.table), stop_pair());
+        let mut table = lock(&self.table);
+        let (closer, evicted) = stop_pair();
         table.accepted += 1;
-        let (admission, number) = (Arc::clone(self), table.accepted);
+        let admission = Arc::clone(self);
+        let number = table.accepted;
         let connection = OpenConnection {
             used: Instant::now(),
             calls: 0,

@@ -148,7 +148,8 @@ fn spawn(
     let executor = service
         .executor(name, WORKERS_MAX)?
         .awaited_for(STOP_TIMEOUT);
-    let ((stopper, stop), (serving, closed)) = (stop_pair(), stop_pair());
+    let (stopper, stop) = stop_pair();
+    let (serving, closed) = stop_pair();
     let mut admin_address = None;
     if let Some((address, connections_max)) = port {
         let _entered = executor.handle().enter();

@@ -81,7 +81,8 @@ pub(crate) fn move_back(
     (group, cuts): (&ListedGroup, &Offsets),
     timeout: Duration,
 ) -> Result<()> {
-    let (is_share, group) = (is_share_group(&group.kind), &group.id);
+    let is_share = is_share_group(&group.kind);
+    let group = &group.id;
     let in_use = [ErrorCode::UnknownMemberId, ErrorCode::NonEmptyGroup].map(Some);
     let began = Instant::now();
     loop {

@@ -55,7 +55,8 @@ impl Failback<'_> {
         spec: &LinkSpec,
         tails: &mut Vec<Tail>,
     ) -> Result<usize> {
-        let (name, settings) = (self.name, &spec.settings);
+        let name = self.name;
+        let settings = &spec.settings;
         let security = spec.security.clone().unwrap_or_default();
         settings.check(name)?;
         let client = &mut across_tenants(client)?;
@@ -96,7 +97,8 @@ impl Failback<'_> {
         selection: &Selection,
         topics: &[Return],
     ) -> Result<()> {
-        let (view, theirs) = (client.metadata(None)?, latest(other, false)?);
+        let view = client.metadata(None)?;
+        let theirs = latest(other, false)?;
         let tenants: BTreeSet<_> = view
             .topics
             .iter()
@@ -114,10 +116,8 @@ impl Failback<'_> {
             .iter()
             .filter(|it| holds_schemas(&it.own.name) && !it.is_cut)
         {
-            let (name, link) = (
-                &*schemas.own.name,
-                find(&theirs, &schemas.other.source.link),
-            );
+            let name = &*schemas.own.name;
+            let link = find(&theirs, &schemas.other.source.link);
             let earlier = link
                 .and_then(LinkOptions::of)
                 .and_then(|it| it.settings.selection())

@@ -108,7 +108,9 @@ impl AclSides {
         coverage: &Coverage,
         notes: &mut Vec<String>,
     ) -> BTreeSet<Acl> {
-        let (mut wanted, mut allowed, mut outside) = (BTreeSet::new(), BTreeSet::new(), 0);
+        let mut wanted = BTreeSet::new();
+        let mut allowed = BTreeSet::new();
+        let mut outside = 0;
         let ours = || self.ours.iter().filter(|acl| acl.resource_type == kind);
         for permission in [Permission::Allow, Permission::Deny] {
             for acl in self
@@ -203,7 +205,8 @@ impl Follower {
         foreign.retain(|name| {
             !present.contains(name) && (holds_schemas(name) || InternalTopic::named(name).is_none())
         });
-        let (mut notes, mut outcome) = (Vec::new(), Ok(()));
+        let mut notes = Vec::new();
+        let mut outcome = Ok(());
         for tenant in tenants.iter().map(Option::as_deref) {
             let prefix = full_name(tenant, "");
             let own = |all: &BTreeSet<String>| {
@@ -431,7 +434,8 @@ impl Follower {
             }
             return Ok(coverage);
         }
-        let (known, (source, local)) = ((tenant.map(str::to_owned), kind), self.visit(tenant)?);
+        let known = (tenant.map(str::to_owned), kind);
+        let (source, local) = self.visit(tenant)?;
         // Without topics of its own, this cluster has an idle name only as a copy or from a test.
         let listed = names(source, kind, true).and_then(|theirs| {
             let own = &names(local, kind, !topics.foreign.is_empty())? - &theirs;

@@ -275,7 +275,8 @@ impl Follower {
             return Ok(());
         }
         self.cuts.floors_raised = Some(Instant::now());
-        let (local, mut topics) = (self.local.client()?, topics_of(mirrors, &self.link.name));
+        let local = self.local.client()?;
+        let mut topics = topics_of(mirrors, &self.link.name);
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
         let partitions: Vec<_> = topics.iter().flat_map(|it| partitions_here(it)).collect();
         // Every later cut is beyond these.

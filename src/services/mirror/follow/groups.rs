@@ -66,7 +66,9 @@ pub(super) fn name_of((tenant, group): &SourceGroup) -> String {
 impl Follower {
     /// The groups at the source that the link selects.
     fn source_groups(&mut self) -> Result<Gathered<Vec<SourceGroup>>> {
-        let (mut all, mut gaps, mut notes) = (Vec::new(), Vec::new(), Vec::new());
+        let mut all = Vec::new();
+        let mut gaps = Vec::new();
+        let mut notes = Vec::new();
         for tenant in self.all_tenants() {
             if tenant.is_none() && self.link.settings.groups.trim().is_empty() {
                 continue;
@@ -136,7 +138,8 @@ impl Follower {
             self.groups.notes.retain(|name, _| names.contains(name));
             self.groups.unread.retain(|name, _| names.contains(name));
         }
-        let (began, mut visited) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut visited = Vec::new();
         while began.elapsed() < ROUND_TIME
             && let Some(group) = self.groups.unvisited.pop_front()
         {
@@ -155,7 +158,8 @@ impl Follower {
         survey: &Survey,
         is_of_cut: bool,
     ) -> Result<GroupUpdate> {
-        let (tenant, id) = (group.0.as_deref(), &*group.1.id);
+        let tenant = group.0.as_deref();
+        let id = &*group.1.id;
         let found = if is_of_cut {
             let known = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
             let positions = known.map_or_default(GroupCut::positions);
@@ -187,10 +191,8 @@ impl Follower {
             status::write(self.local.client()?, &self.link.name, &self.status)?;
         }
         for (group, commits, _) in visited {
-            let (name, outcome) = (
-                name_of(&group),
-                commits.and_then(|commits| self.commit(&group, commits)),
-            );
+            let name = name_of(&group);
+            let outcome = commits.and_then(|commits| self.commit(&group, commits));
             let note = outcome.unwrap_or_else(|error| {
                 Some(format!(
                     "the offsets of group {name:?} do not follow: {error}"
@@ -316,7 +318,8 @@ impl Follower {
     }
 
     fn note_unread(&mut self, tenant: Option<&str>, group: &str, positions: &GroupPositions) {
-        let (name, mut unread) = (full_name(tenant, group), 0);
+        let name = full_name(tenant, group);
+        let mut unread = 0;
         for (partition, one) in positions {
             let stored = TopicPartition::new(full_name(tenant, &partition.topic), partition.index);
             if let Some(removed) = self.fronts.removed.get(&stored) {
@@ -336,7 +339,8 @@ impl Follower {
     /// Returns a note if the group has members here, because only they may commit.
     fn commit(&mut self, group: &SourceGroup, mut update: GroupUpdate) -> Result<Option<String>> {
         // A failover may have come since the round began.
-        let (topics, tenant) = (self.link.topics(), group.0.as_deref());
+        let topics = self.link.topics();
+        let tenant = group.0.as_deref();
         let follows = |topic: &str| {
             let name = full_name(tenant, topic);
             let place = topics.binary_search_by(|topic| topic.name.cmp(&name));

@@ -95,10 +95,8 @@ impl Follower {
 
     /// Lets the source take records again, in the topics that have not switched.
     fn unfreeze(&mut self, job: &Job) -> Result<String> {
-        let (chosen, mirrors) = (
-            Pattern::or_all(job.topics.as_deref())?,
-            latest(self.local.client()?, false)?,
-        );
+        let chosen = Pattern::or_all(job.topics.as_deref())?;
+        let mirrors = latest(self.local.client()?, false)?;
         let mut topics = topics_of(&mirrors, &self.link.name);
         topics.retain(|it| {
             it.state.is_mirror() && it.state != MirrorState::Switching && chosen.matches(&it.name)
@@ -200,7 +198,8 @@ impl Follower {
         } else {
             "the promoted topics have every record of the source"
         };
-        let (chosen, known) = (Pattern::or_all(job.topics.as_deref())?, self.link.topics());
+        let chosen = Pattern::or_all(job.topics.as_deref())?;
+        let known = self.link.topics();
         let known = known.iter().chain(&survey.topics);
         let known: BTreeSet<&str> = known.map(|it| &*it.name).inserted();
         let selected = survey.view.topics.iter().filter(|it| {
@@ -367,7 +366,8 @@ impl Follower {
     /// Makes the topics read-only at the source. Returns `false` if the source cannot do that, does
     /// not let the link's user, or is a mirror itself.
     fn freeze(&mut self, topics: &[MirroredTopic]) -> Result<bool> {
-        let (change, mut is_frozen) = (MirrorChange::Freeze(self.freeze_reason()?), true);
+        let change = MirrorChange::Freeze(self.freeze_reason()?);
+        let mut is_frozen = true;
         for topic in topics {
             match self
                 .source

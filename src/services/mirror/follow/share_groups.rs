@@ -66,7 +66,8 @@ impl Follower {
     fn copy_group_settings(&mut self, tenant: Option<&str>, group: &str) -> Result<Vec<String>> {
         let topics = self.link.topics();
         let (source, local) = self.visit(tenant)?;
-        let (changes, mut refusals) = (differences(source, local, group)?, Vec::new());
+        let changes = differences(source, local, group)?;
+        let mut refusals = Vec::new();
         if !changes.is_empty()
             && local
                 .describe_group(group)

@@ -46,7 +46,8 @@ impl Follower {
     pub(super) fn follow_deletions(&mut self, survey: &Survey) -> Result<Vec<String>> {
         let mut topics = survey.topics.clone();
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
-        let (partitions, local) = (survey.partitions(&topics), self.local.client()?);
+        let partitions = survey.partitions(&topics);
+        let local = self.local.client()?;
         let (theirs, mut gaps) = self
             .source
             .client()?

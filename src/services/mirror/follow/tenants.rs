@@ -63,11 +63,9 @@ impl Follower {
 
     /// Clients of the source and of this cluster for the groups and ACLs of a tenant.
     pub(super) fn visit(&mut self, tenant: Option<&str>) -> Result<(&mut Client, &mut Client)> {
-        let (source, local, visits) = (
-            self.source.client()?,
-            self.local.client()?,
-            &mut self.tenants.visits,
-        );
+        let source = self.source.client()?;
+        let local = self.local.client()?;
+        let visits = &mut self.tenants.visits;
         let Some(id) = tenant else {
             return Ok((source, local));
         };
@@ -84,7 +82,8 @@ impl Follower {
 
     /// Returns notes.
     pub(super) fn follow_tenants(&mut self, view: &ClusterView) -> Result<Vec<String>> {
-        let (local, key) = (self.local.client()?, format!("{}/tenants", self.link.name));
+        let local = self.local.client()?;
+        let key = format!("{}/tenants", self.link.name);
         let before: CopiedTenants = status::read(local, &key)?.unwrap_or_default();
         let ours: BTreeMap<_, _> = local
             .describe_tenants(None)?
@@ -101,7 +100,8 @@ impl Follower {
                 mirroring.extend(topic.state.is_mirror().then_some(id));
             }
         }
-        let (mut theirs, mut notes) = (self.source.client()?.describe_tenants(None)?, Vec::new());
+        let mut theirs = self.source.client()?.describe_tenants(None)?;
+        let mut notes = Vec::new();
         theirs.retain(|it| it.status != TenantStatus::Deleting);
         let mut after = before.clone();
         after.tenants.retain(|id| ours.contains_key(id));
@@ -163,16 +163,15 @@ impl Follower {
         (key, mut copied): (&str, CopiedTenants),
     ) -> Result<()> {
         let local = self.local.client()?;
-        let (mut theirs, mut ours) = (
-            self.source.client()?.export_credentials()?,
-            local.export_credentials()?,
-        );
+        let mut theirs = self.source.client()?.export_credentials()?;
+        let mut ours = local.export_credentials()?;
         identity::confirm(self.source.client()?, view)?;
         let is_carried = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
         for side in [&mut theirs, &mut ours] {
             side.retain(|name, _| is_carried(name));
         }
-        let (before, mut notes) = (copied.clone(), Vec::new());
+        let before = copied.clone();
+        let mut notes = Vec::new();
         for user in local
             .describe_users()?
             .into_iter()

@@ -243,7 +243,9 @@ impl Follower {
         mirrors: &Mirrors,
         notes: &mut Vec<String>,
     ) -> Result<bool> {
-        let (link, local, mut has_changed) = (&self.link, self.local.client()?, false);
+        let link = &self.link;
+        let local = self.local.client()?;
+        let mut has_changed = false;
         let mut missing = std::mem::take(&mut self.missing);
         let sources: BTreeMap<&str, &Topic> =
             view.topics.iter().map(|it| (&*it.name, it)).inserted();
@@ -299,7 +301,8 @@ impl Follower {
             .filter(is_followed)
             .map(|topic| topic.name.as_str());
         let names: Vec<&str> = names.collect();
-        let (source, local) = (self.source.client()?, self.local.client()?);
+        let source = self.source.client()?;
+        let local = self.local.client()?;
         let is_kafka = matches!(
             source.version_of::<DescribeMirrorsRequest<'_>>(None),
             Err(ClientError::Unsupported(_))

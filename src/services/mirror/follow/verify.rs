@@ -23,10 +23,8 @@ pub(super) struct Verification {
 
 impl Verification {
     fn start(link: &Arc<ActiveLink>, job: &Job, local: &mut Client) -> Result<Verification> {
-        let (chosen, mirrors) = (
-            Pattern::or_all(job.topics.as_deref())?,
-            latest(local, true)?,
-        );
+        let chosen = Pattern::or_all(job.topics.as_deref())?;
+        let mirrors = latest(local, true)?;
         let mut source = connect(&link.settings, &link.security)?;
         let with_switched = job.topics.is_some()
             || LinkOptions::of(find(&mirrors, &link.name)?)?
@@ -60,9 +58,11 @@ impl Verification {
             verdicts: Arc::new(Mutex::new(verdicts.collect())),
             topics: topics.len() + absent.len(),
         };
-        let (verdicts, link) = (Arc::downgrade(&verification.verdicts), Arc::clone(link));
+        let verdicts = Arc::downgrade(&verification.verdicts);
+        let link = Arc::clone(link);
         spawn("mirror-verify", move || {
-            let (mut local, goes_on) = (Local::new(&link.entry), || verdicts.strong_count() > 0);
+            let mut local = Local::new(&link.entry);
+            let goes_on = || verdicts.strong_count() > 0;
             for topic in topics {
                 let compared = local
                     .client()
@@ -93,7 +93,8 @@ impl Follower {
                 return;
             }
         };
-        let (verdicts, all) = (lock(&verification.verdicts), verification.topics);
+        let verdicts = lock(&verification.verdicts);
+        let all = verification.topics;
         if verdicts.len() < all {
             status.message = format!("{} of {all} topics are compared", verdicts.len());
             return;

@@ -59,10 +59,8 @@ impl Piece {
 
     /// Returns the end of the log.
     fn append_in_runs(&self, client: &mut Client, bytes_max: usize) -> Result<Offset, ClientError> {
-        let (partition, batches) = (
-            &self.slot.partition,
-            &self.fetched.as_bytes()[self.bytes.clone()],
-        );
+        let partition = &self.slot.partition;
+        let batches = &self.fetched.as_bytes()[self.bytes.clone()];
         let mut end = self.expected_end;
         for run in batch_runs(batches, bytes_max).chain(batches.is_empty().then_some(batches)) {
             if run.len() > bytes_max {
@@ -126,7 +124,8 @@ impl Piece {
 
 /// The appender's thread. It ends with its fetcher.
 pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
-    let (mut local, mut bytes_max) = (Local::new(&link.entry), None);
+    let mut local = Local::new(&link.entry);
+    let mut bytes_max = None;
     let mut source = Source::new(link.settings.source.clone(), link);
     for mut pieces in arrivals {
         pieces.retain(|piece| piece.is_current() && !link.is_over());

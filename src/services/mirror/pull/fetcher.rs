@@ -293,7 +293,8 @@ impl FetchLoop {
         let outcomes = self.source.ask(|client| {
             Ok(client.fetch_from(None, &positions, Isolation::ReadUncommitted, bounds)?)
         })?;
-        let (mut pieces, mut served) = (Vec::new(), 0);
+        let mut pieces = Vec::new();
+        let mut served = 0;
         for (place, ((slot, ticket), outcome)) in wanted.iter().zip(outcomes).enumerate() {
             if let Some(piece) = outcome.and_then(|outcome| self.take(slot, *ticket, outcome)) {
                 pieces.push(piece);

@@ -60,7 +60,8 @@ impl Dispatcher {
             return Ok(());
         }
         let status = status::of_link(self.local.client()?, &self.link.name, self.link.created_ms)?;
-        let (status, mut outcome) = (status.unwrap_or_default(), Ok(()));
+        let status = status.unwrap_or_default();
+        let mut outcome = Ok(());
         for slot in slots {
             let known = status.topics.get(&*slot.partition.topic);
             // Release 0.2 stores no id.
@@ -116,11 +117,10 @@ impl Dispatcher {
     }
 
     fn skip(&mut self, slot: &Slot, position: MirrorPosition, lost: Range<Offset>) -> Result<()> {
-        let (local, partition) = (self.local.client()?, &slot.partition);
-        let (key, id) = (
-            Skip::key(&self.link.name, partition),
-            slot.local_id.to_string(),
-        );
+        let local = self.local.client()?;
+        let partition = &slot.partition;
+        let key = Skip::key(&self.link.name, partition);
+        let id = slot.local_id.to_string();
         let first = Skip::read(local, &key, &id)?.map_or(lost.start.0, |earlier| earlier.start);
         status::write(
             local,

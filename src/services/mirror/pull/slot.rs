@@ -110,7 +110,8 @@ impl Slot {
 impl SlotState {
     /// The next request. `None` while the slot waits for the dispatcher.
     pub(super) fn ticket(&self) -> Option<Ticket> {
-        let (generation, step) = (self.generation, self.pull.step());
+        let generation = self.generation;
+        let step = self.pull.step();
         let waits = self.needs_position
             || self.stop.is_some()
             || self.overtaken.is_some()

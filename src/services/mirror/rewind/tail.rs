@@ -36,8 +36,10 @@ impl RewoundTail {
         (partition, range): (&TopicPartition, Range<Offset>),
         cut: Offset,
     ) -> Result<Option<RewoundTail>> {
-        let (mut first_commit, end) = (None, range.end);
-        let (mut open, mut markers) = (Transactions::new(), BTreeMap::new());
+        let mut first_commit = None;
+        let end = range.end;
+        let mut open = Transactions::new();
+        let mut markers = BTreeMap::new();
         let mut reader = BatchReader::new(client, partition, range.start.min(end)..end);
         while let Some(batch) = reader.next_batch()? {
             let (Some(producer), offset) = (transactional_producer(&batch), batch.base_offset())
@@ -74,12 +76,13 @@ impl RewoundTail {
     ) -> Result<()> {
         let Range { start, end } = self.removed;
         let first = self.open.values().copied().fold(start, Offset::min);
-        let (mut reader, mut scratch) =
-            (BatchReader::new(client, partition, first..end), Vec::new());
+        let mut reader = BatchReader::new(client, partition, first..end);
+        let mut scratch = Vec::new();
         let unreadable =
             |error| MirrorError::Conflict(format!("{partition} cannot be saved: {error}"));
         while let Some(batch) = reader.next_batch()? {
-            let (producer, offset) = (transactional_producer(&batch), batch.base_offset());
+            let producer = transactional_producer(&batch);
+            let offset = batch.base_offset();
             let begun = producer.and_then(|id| self.open.get(&id));
             let stays = offset < start && begun.is_none_or(|first| offset < *first);
             let ending = producer.map(|id| self.markers.range((id, offset)..(id, end)).next());

@@ -38,7 +38,8 @@ pub(super) fn subject(state: &State, subject: &str, is_permanent: bool) -> Resul
         })?;
     }
     if is_permanent {
-        let (records, answer) = (removal(state, subject, &all), to_json(&all));
+        let records = removal(state, subject, &all);
+        let answer = to_json(&all);
         return Ok(Plan { records, answer });
     }
     // Compaction removes the subject's earlier record of this kind, so this one covers its

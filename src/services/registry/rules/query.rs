@@ -76,7 +76,8 @@ pub(crate) fn is_settled(state: &State, request: &Request) -> bool {
 
 /// Answers a request that changes nothing.
 pub(crate) fn answer(state: &State, request: &Request, visible: &Visible) -> Result<String> {
-    let (subject, options) = (&*request.subject, &request.options);
+    let subject = &*request.subject;
+    let options = &request.options;
     match &request.action {
         Action::Fixed(answer) => Ok(answer.clone()),
         Action::List(listing) => Ok(list(state, *listing, request, visible)),
@@ -125,7 +126,8 @@ fn list(state: &State, listing: Listing, request: &Request, visible: &Visible) -
                 let shown = shown().filter(move |(number, _)| *number >= first);
                 shown.map(move |(number, version)| (name, number, version))
             });
-            let (mut views, mut bytes) = (Vec::new(), 0);
+            let mut views = Vec::new();
+            let mut bytes = 0;
             for (name, number, version) in options.page(all).take(LISTED_MAX) {
                 let view = to_json(&version_view(name, number, version));
                 bytes += view.len();

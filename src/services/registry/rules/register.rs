@@ -181,7 +181,8 @@ impl<'a> Candidate<'a> {
 
     /// The id and the number of the next version.
     fn next_place(&self, draft: &Draft) -> Result<(i32, i32)> {
-        let (state, subject) = (self.state, self.subject);
+        let state = self.state;
+        let subject = self.subject;
         let number = successor(state.highest_version(subject), "version")?;
         if let Some(asked) = draft.version.filter(|asked| *asked != number) {
             return Err(Code::InvalidSchema.because(format!(
@@ -211,7 +212,8 @@ impl<'a> Candidate<'a> {
 
     /// The number of a version that is imported with its id.
     fn imported_number(&self, id: i32, asked: Option<i32>) -> Result<i32> {
-        let (state, subject) = (self.state, self.subject);
+        let state = self.state;
+        let subject = self.subject;
         let known = state.content(context_of(subject), id);
         if known.is_some_and(|known| !self.is(id, known, true)) {
             let message = format!(

@@ -75,11 +75,9 @@ impl Bench {
     /// Sends `METHOD PATH BODY`. A body of `<R a:int>` is that Avro record, and JSON may follow.
     fn ask(&mut self, line: &str) -> Result<Value> {
         let mut words = line.splitn(3, ' ');
-        let (method, target, body) = (
-            words.next().unwrap(),
-            words.next().unwrap(),
-            words.next().unwrap_or(""),
-        );
+        let method = words.next().unwrap();
+        let target = words.next().unwrap();
+        let body = words.next().unwrap_or("");
         let body = match body.strip_prefix('<').and_then(|rest| rest.split_once('>')) {
             Some((schema, more)) => {
                 let mut body: Value = if more.is_empty() {
@@ -342,10 +340,8 @@ fn a_chosen_id_needs_a_right_on_its_whole_context() {
         (":.x:a", 7, Some(":.x:")),
         ("a", -1, None),
     ] {
-        let (path, body) = (
-            format!("/subjects/{subject}/versions"),
-            json!({"schema": "1", "id": id}),
-        );
+        let path = format!("/subjects/{subject}/versions");
+        let body = json!({"schema": "1", "id": id});
         let mut request = route::read("POST", &path, "", body.to_string().as_bytes()).unwrap();
         let needs = crate::rights::Needs::of(&State::default(), &mut request).unwrap();
         let mut wanted = vec![(Write, vec![subject.to_owned()])];
@@ -509,10 +505,13 @@ fn compaction_changes_no_answer_and_frees_no_id() {
         "GET /mode/b",
     ];
     for first_seed in 0..60 {
-        let (mut bench, mut given, seed) = (Bench::default(), BTreeMap::new(), &mut { first_seed });
+        let mut bench = Bench::default();
+        let mut given = BTreeMap::new();
+        let seed = &mut { first_seed };
         for _ in 0..150 {
             let subject = ["a", "b", ":.x:a"][usize::try_from(below(seed, 3)).unwrap()];
-            let (number, is_hard) = (1 + below(seed, 4), below(seed, 2) == 0);
+            let number = 1 + below(seed, 4);
+            let is_hard = below(seed, 2) == 0;
             let schema = format!("<R f{}:int=0>", below(seed, 12));
             let line = match below(seed, 12) {
                 0..5 => format!("POST /subjects/{subject}/versions {schema}"),
@@ -571,10 +570,8 @@ fn any_bytes_of_a_record_or_a_request_leave_a_state_that_answers() {
     for _ in 0..1_000 {
         let mut bench = Bench::default();
         for record in &source.log {
-            let (key, value) = (
-                damaged(&record.key),
-                record.value.as_deref().map(&mut damaged),
-            );
+            let key = damaged(&record.key);
+            let value = record.value.as_deref().map(&mut damaged);
             let _ = bench.state.apply(&StoredRecord {
                 key,
                 ..record.clone()

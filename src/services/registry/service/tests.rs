@@ -54,7 +54,8 @@ async fn serves(registry: &Registry, tenant: Option<&str>) -> bool {
 async fn a_panic_fails_its_request_or_replaces_the_registry_of_its_tenant() {
     let registry = started();
     for tenant in [None, Some("a")] {
-        let (first, other) = (registry.of_tenant(tenant), registry.of_tenant(Some("b")));
+        let first = registry.of_tenant(tenant);
+        let other = registry.of_tenant(Some("b"));
         assert_eq!(first.work(|_| fail()).await.unwrap_err().code, Code::Store);
         assert!(serves(&registry, tenant).await);
 
@@ -74,9 +75,11 @@ async fn a_panic_fails_its_request_or_replaces_the_registry_of_its_tenant() {
 
 #[tokio::test]
 async fn a_tenant_with_slow_work_and_a_full_queue_holds_up_no_other() {
-    let (registry, (_stopper, stop)) = (started(), stop_pair());
+    let registry = started();
+    let (_stopper, stop) = stop_pair();
     for _ in 0..100 {
-        let (service, stop) = (registry.of_tenant(Some("a")), stop.clone());
+        let service = registry.of_tenant(Some("a"));
+        let stop = stop.clone();
         tokio::spawn(async move { service.work(move |_| Ok(stop.sleep(Duration::MAX))).await });
     }
     tokio::task::yield_now().await;

@@ -83,7 +83,8 @@ impl LogClient {
         let client = if let Some(client) = self.client.take() {
             client
         } else {
-            let (config, transport) = (self.config.clone(), Arc::clone(&self.transport));
+            let config = self.config.clone();
+            let transport = Arc::clone(&self.transport);
             Box::pin(AsyncClient::connect(
                 &format!("{THIS_NODE}:0"),
                 config,

@@ -29,7 +29,8 @@ struct FakeLog {
 }
 
 fn framed<'a>(header: &RequestHeader<'_>, message: &impl Message<'a>) -> Vec<u8> {
-    let (api, mut writer) = (ApiKey::from_i16(header.api_key).unwrap(), Writer::new());
+    let api = ApiKey::from_i16(header.api_key).unwrap();
+    let mut writer = Writer::new();
     frame::response_header(&mut writer, api, header.api_version, header.correlation_id);
     message.write(&mut writer, header.api_version).unwrap();
     frame::finish(writer).unwrap().0
@@ -58,10 +59,8 @@ impl FakeLog {
     fn answer(&mut self, request: &[u8]) -> Vec<u8> {
         let mut reader = Reader::new(&request[4..]);
         let header = &RequestHeader::read(&mut reader).unwrap();
-        let (topic_id, end) = (
-            TopicId([self.generation + 1; 16]),
-            self.batches.len().try_into().unwrap(),
-        );
+        let topic_id = TopicId([self.generation + 1; 16]);
+        let end = self.batches.len().try_into().unwrap();
         match ApiKey::from_i16(header.api_key).unwrap() {
             ApiKey::ApiVersions => {
                 let keys = ApiKey::ALL.iter().map(|api| ApiVersion {
@@ -100,10 +99,8 @@ impl FakeLog {
                 framed(header, &self.fetch(topic_id, &request))
             }
             ApiKey::AppendAt => {
-                let (request, mut answer) = (
-                    AppendAtRequest::read(&mut reader, 0).unwrap(),
-                    AppendAtResponse::default(),
-                );
+                let request = AppendAtRequest::read(&mut reader, 0).unwrap();
+                let mut answer = AppendAtResponse::default();
                 if request.offset == end {
                     self.batches
                         .push([&end.to_be_bytes()[..], &request.batch[8..]].concat());
@@ -217,7 +214,8 @@ async fn loaded(leader: &FakeLeader) -> Arc<Store<Keys>> {
 }
 
 async fn put(store: &Arc<Store<Keys>>, key: u8) -> AppendOutcome {
-    let (mut writer, end) = (StoreWriter::new(Arc::clone(store)), store.position().await);
+    let mut writer = StoreWriter::new(Arc::clone(store));
+    let end = store.position().await;
     let records = [StoredRecord {
         key: vec![key],
         value: None,
@@ -239,7 +237,8 @@ async fn nothing_is_published_before_the_true_end() {
 async fn one_of_two_writers_wins_also_if_answers_are_lost() {
     for is_lost in [false, true] {
         let leader = FakeLeader::default();
-        let (first, second) = (loaded(&leader).await, loaded(&leader).await);
+        let first = loaded(&leader).await;
+        let second = loaded(&leader).await;
         for (store, key, outcome, state) in [
             (&first, b'a', Committed, "a"),
             (&second, b'b', Outdated, "a"),

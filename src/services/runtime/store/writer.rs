@@ -113,7 +113,8 @@ impl<R: StateRules> StoreWriter<R> {
         records: &[StoredRecord],
         deadline: Instant,
     ) -> Result<AppendOutcome, StoreError> {
-        let (retry, mut doubt) = (Retry::until(deadline.into_std()), None);
+        let retry = Retry::until(deadline.into_std());
+        let mut doubt = None;
         while Instant::now() < deadline {
             match self.client.append(end, records).await {
                 Ok(()) => {

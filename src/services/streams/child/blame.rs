@@ -154,7 +154,8 @@ mod tests {
 
     #[test]
     fn a_stall_takes_time_and_cpu_time_in_one_slice() {
-        let (mut watch, began) = (StallWatch::default(), Instant::now());
+        let mut watch = StallWatch::default();
+        let began = Instant::now();
         for (slice, wall, cpu, is_stalled) in [
             (1, 0, 50, false),
             (1, 99, 51, false),
@@ -175,7 +176,8 @@ mod tests {
     fn strikes_and_bans_add_up_and_expire() {
         let began = Instant::now();
         let at = |minutes| began + Duration::from_mins(minutes);
-        let (mut strikes, mut bans) = (Strikes::default(), Bans::default());
+        let mut strikes = Strikes::default();
+        let mut bans = Bans::default();
         let pauses = [0, 30, 70, 80].map(|minutes| strikes.add(&Cause::Stack, at(minutes)));
         assert_eq!(pauses, [false, false, false, true]);
         assert!(Strikes::default().add(&Cause::Stall(A), began));

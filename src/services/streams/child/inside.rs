@@ -121,7 +121,8 @@ impl Inside {
 
     async fn work(self: Arc<Self>, name: String) {
         let mut worker = Worker::new(self.limits.worker(name), Some(Arc::clone(&self.trail)));
-        let (mut stored, mut sent) = (self.stored.subscribe(), None);
+        let mut stored = self.stored.subscribe();
+        let mut sent = None;
         loop {
             let connector = |query: &Definition| relay::connector(&self.link, &query.owner);
             let figures = worker.follow(stored.borrow_and_update().values(), connector);

@@ -69,7 +69,8 @@ impl ChildProcess {
             .map(OwnedChild)?;
         let pipes = child.0.stdout.take().zip(child.0.stderr.take());
         let (marks, lines) = pipes.expect("both are piped");
-        let (open, memory_bytes) = (Arc::<OpenSlices>::default(), limits.memory_bytes);
+        let open = Arc::<OpenSlices>::default();
+        let memory_bytes = limits.memory_bytes;
         let followed = Arc::clone(&open);
         let trail = service.spawn("sql-trail", move || trail::follow(marks, &followed));
         let log = service.spawn("sql-log", move || copy_log(lines, memory_bytes));
@@ -116,7 +117,9 @@ impl ChildProcess {
 /// Logs each line again, so that the node's level and format apply. Returns what Rust's runtime has
 /// said before an abort.
 fn copy_log(pipe: impl Read, memory_bytes: u64) -> Option<Cause> {
-    let (mut pipe, mut line, mut cause) = (BufReader::new(pipe), Vec::new(), None);
+    let mut pipe = BufReader::new(pipe);
+    let mut line = Vec::new();
+    let mut cause = None;
     while let Ok(1..) = pipe
         .by_ref()
         .take(LINE_BYTES_MAX)

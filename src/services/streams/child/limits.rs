@@ -74,7 +74,8 @@ impl ChildLimits {
         let data = data.min(inherited);
         // A core file at each crash would fill the node's disk with users' records.
         for (resource, bytes) in [(Resource::Data, data), (Resource::Core, 0)] {
-            let (current, maximum) = (Some(bytes), Some(bytes));
+            let current = Some(bytes);
+            let maximum = Some(bytes);
             setrlimit(resource, Rlimit { current, maximum })?;
         }
         nice(NICENESS)?;

@@ -168,7 +168,8 @@ impl Link {
         mut accept: impl FnMut(Conversation),
     ) -> io::Result<()> {
         loop {
-            let (kind, number) = (socket.read_u8().await?, socket.read_u64().await?);
+            let kind = socket.read_u8().await?;
+            let number = socket.read_u64().await?;
             let count = at_most(socket.read_u64().await?, WINDOW_BYTES)?;
             let mut data = vec![0; if kind == DATA { count } else { 0 }];
             socket.read_exact(&mut data).await?;
@@ -342,8 +343,10 @@ mod tests {
     #[tokio::test]
     async fn a_full_conversation_holds_up_no_other_and_loses_nothing() {
         let (one, two) = tokio::io::duplex(1_000);
-        let (node, child) = (Link::new(LinkSide::Node), Link::new(LinkSide::Child));
-        let (mut slow, mut quick) = (node.open().unwrap(), node.open().unwrap());
+        let node = Link::new(LinkSide::Node);
+        let child = Link::new(LinkSide::Child);
+        let mut slow = node.open().unwrap();
+        let mut quick = node.open().unwrap();
         let (accept, mut accepted) = unbounded_channel();
         let driving = tokio::spawn(async move { node.drive(one, drop).await });
         tokio::spawn(async move { child.drive(two, |new| accept.send(new).unwrap()).await });
@@ -365,7 +368,9 @@ mod tests {
 
     #[test]
     fn no_frames_make_a_conversation_hold_more_than_its_window() {
-        let (link, mut open, mut refused) = (Link::new(LinkSide::Node), Vec::new(), 0);
+        let link = Link::new(LinkSide::Node);
+        let mut open = Vec::new();
+        let mut refused = 0;
         let mut seed = 1_u64;
         for _ in 0..20_000 {
             seed = seed.wrapping_mul(0x5851_f42d_4c95_7f2d).wrapping_add(1);

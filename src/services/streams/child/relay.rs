@@ -80,7 +80,8 @@ impl AsyncWrite for CoreChannel {
 
 /// In the child: the way to the cluster with a user's rights.
 pub(super) fn connector(link: &Link, owner: &Owner) -> Connector {
-    let (link, owner) = (link.clone(), owner.clone());
+    let link = link.clone();
+    let owner = owner.clone();
     Connector {
         transport: Arc::new(RelayTransport { link, owner }),
         bootstrap: format!("{THIS_NODE}:0"),
@@ -167,7 +168,8 @@ impl Stream for RelayStream {
     }
 
     fn read_arrived(&mut self, space: &mut [u8]) -> Result<Option<usize>, TransportError> {
-        let (mut space, mut cx) = (ReadBuf::new(space), Context::from_waker(Waker::noop()));
+        let mut space = ReadBuf::new(space);
+        let mut cx = Context::from_waker(Waker::noop());
         match Pin::new(&mut self.node).poll_read(&mut cx, &mut space) {
             Poll::Pending => Ok(None),
             Poll::Ready(_) if space.filled().is_empty() => Err(TransportError::Closed),

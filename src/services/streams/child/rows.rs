@@ -100,14 +100,12 @@ impl SqlProcess {
         delivery: Delivery,
         duration: Duration,
     ) -> Result<RowStream> {
-        let (who, job) = (
-            Owner::of(caller)?,
-            SelectJob {
-                sql,
-                delivery,
-                duration,
-            },
-        );
+        let who = Owner::of(caller)?;
+        let job = SelectJob {
+            sql,
+            delivery,
+            duration,
+        };
         let mut job = self
             .begin(&who, Suspect::user(&who), Job::Select(job))
             .await?;
@@ -154,7 +152,8 @@ pub(super) async fn select(
     node: &mut Conversation,
 ) -> Result<()> {
     let connect = || connector.connect_as(CLIENT_ID, PATIENCE);
-    let (mut reader, mut asker) = (connect().await?, connect().await?);
+    let mut reader = connect().await?;
+    let mut asker = connect().await?;
     let extent = match job.delivery {
         Delivery::AtOnce(_) => Extent::Stored,
         Delivery::InParts(extent) => extent,
@@ -162,8 +161,12 @@ pub(super) async fn select(
     let mut select = Box::pin(Select::open(&mut asker, &job.sql, extent, STATE_BYTES_MAX)).await?;
     answer(node, ()).await?;
     let mut consumer = select.consumer(&mut reader);
-    let (mut kept, mut bytes, mut is_whole) = (Vec::new(), 0, true);
-    let (began, mut checked_at, mut sent_at) = (Instant::now(), Instant::now(), None::<Instant>);
+    let mut kept = Vec::new();
+    let mut bytes = 0;
+    let mut is_whole = true;
+    let began = Instant::now();
+    let mut checked_at = Instant::now();
+    let mut sent_at = None::<Instant>;
     loop {
         let rows = Box::pin(select.advance(&mut consumer, &mut asker, SLICE)).await?;
         // New rows count twice, because their JSON is a copy.

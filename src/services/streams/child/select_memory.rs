@@ -42,7 +42,8 @@ impl SelectMemory {
 impl MemoryClaim {
     /// Fails if this `SELECT` must end.
     pub(super) fn set(&mut self, held: u64) -> Result<()> {
-        let (mut sums, bytes_max) = (lock(&self.all.of_tenants), self.all.bytes_max);
+        let mut sums = lock(&self.all.of_tenants);
+        let bytes_max = self.all.bytes_max;
         let own = sums.remove(&self.tenant).unwrap_or(0) + held - self.bytes;
         self.bytes = held;
         sums.extend((own > 0).then(|| (self.tenant.clone(), own)));

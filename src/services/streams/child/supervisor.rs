@@ -158,7 +158,8 @@ impl SqlProcess {
         if let Some(known) = lock(&self.0.outlines).get(&key) {
             return Ok(Arc::clone(known));
         }
-        let (sql, version) = (query.sql.clone(), query.plan_version);
+        let sql = query.sql.clone();
+        let version = query.plan_version;
         let asking = self.ask(
             &query.owner,
             Suspect::plan_of(query),
@@ -315,7 +316,8 @@ impl Supervisor {
         let started = ChildProcess::start(service, self.limits.within_own(), is_careful);
         let (mut process, socket) =
             started.map_err(|error| format!("the SQL process can't start: {error}"))?;
-        let (link, (crashed, crash)) = (Link::new(LinkSide::Node), watch::channel(None));
+        let link = Link::new(LinkSide::Node);
+        let (crashed, crash) = watch::channel(None);
         self.current.send_replace(Some(Life {
             link: link.clone(),
             crash,
@@ -371,7 +373,8 @@ impl Supervisor {
     }
 
     fn count(&self, figures: &Figures) {
-        let (metrics, new) = (self.metrics(), &figures.counts);
+        let metrics = self.metrics();
+        let new = &figures.counts;
         metrics.read.increment(new.records.read);
         metrics.written.increment(new.records.written);
         metrics.rejected.increment(new.records.rejected);
@@ -385,7 +388,8 @@ impl Supervisor {
 
 /// Returns whose slice does not end, or `None` once the process is idle.
 async fn keep_looking(process: &mut ChildProcess, link: &Link) -> Option<Suspect> {
-    let (mut idle_looks, mut before) = (0, None);
+    let mut idle_looks = 0;
+    let mut before = None;
     while idle_looks < IDLE_LOOKS_MAX || !link.close_if_unused() {
         sleep(LOOK_EVERY).await;
         if let Some(suspect) = process.stalled() {

@@ -82,7 +82,8 @@ pub(super) type OpenSlices = Mutex<BTreeMap<u64, Suspect>>;
 
 /// In the node: blocks until the child has ended and all its marks are read.
 pub(super) fn follow(pipe: impl Read, open: &OpenSlices) {
-    let (mut pipe, mut mark) = (BufReader::with_capacity(64 << 10, pipe), [[0; 8]; 2]);
+    let mut pipe = BufReader::with_capacity(64 << 10, pipe);
+    let mut mark = [[0; 8]; 2];
     while pipe.read_exact(mark.as_flattened_mut()).is_ok() {
         let [number, suspect] = mark.map(u64::from_le_bytes);
         let mut slices = lock(open);

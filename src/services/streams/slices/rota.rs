@@ -111,14 +111,17 @@ mod tests {
 
     #[test]
     fn tenants_get_equal_time_whatever_their_futures_and_slices() {
-        let (mut rota, now) = (Rota::default(), Instant::now());
+        let mut rota = Rota::default();
+        let now = Instant::now();
         let tenants = ["many", "slow", "late"].map(Arc::<str>::from);
-        let (of, slice_ms) = (|future| usize::try_from(future / 100).unwrap(), [5, 50, 1]);
+        let of = |future| usize::try_from(future / 100).unwrap();
+        let slice_ms = [5, 50, 1];
         let run = |rota: &mut Rota| {
             let mut used = [0_u64; 3];
             for _ in 0..5_000 {
                 let future = rota.next(now).unwrap();
-                let (tenant, ms) = (&tenants[of(future)], slice_ms[of(future)]);
+                let tenant = &tenants[of(future)];
+                let ms = slice_ms[of(future)];
                 rota.charge(tenant, future, now..now + Duration::from_millis(ms), false);
                 rota.wake(tenant, future);
                 used[of(future)] += ms;
@@ -140,10 +143,10 @@ mod tests {
 
     #[test]
     fn a_tenant_rests_after_a_long_slice_unless_it_is_alone() {
-        let (mut rota, began) = (Rota::default(), Instant::now());
-        let ([a, b], at) = (["a", "b"].map(Arc::from), |s| {
-            began + Duration::from_secs(s)
-        });
+        let mut rota = Rota::default();
+        let began = Instant::now();
+        let [a, b] = ["a", "b"].map(Arc::from);
+        let at = |s| began + Duration::from_secs(s);
         rota.wake(&a, 1);
         rota.wake(&b, 2);
         assert_eq!(rota.next(at(0)), Some(1));

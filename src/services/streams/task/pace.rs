@@ -117,7 +117,8 @@ async fn queued_records(client: &mut AsyncClient, spec: &TaskSpec) -> Result<usi
 
 /// The watermarks of the query's other sources. That of an idle one is [`UNBOUND`].
 async fn peer_times(client: &mut AsyncClient, spec: &TaskSpec) -> Result<Vec<i64>> {
-    let (board, mut times) = (&spec.run.board, Vec::new());
+    let board = &spec.run.board;
+    let mut times = Vec::new();
     for stage in (0..spec.plan.stages().len()).filter(|stage| spec.plan.is_paced(*stage)) {
         let Some(source) = spec.source(stage) else {
             continue;
@@ -163,7 +164,8 @@ async fn logged(client: &mut AsyncClient, changelog: TopicPartition, topic: &str
     }
     let all = Box::pin(client.log_range(&changelog, ReadUncommitted)).await?;
     let tail = Offset(all.end.0 - TAIL_OFFSETS).max(all.start)..all.end;
-    let (mut last, is_all) = (None::<Checkpoint>, tail == all);
+    let mut last = None::<Checkpoint>;
+    let is_all = tail == all;
     let cursor = RangeCursor::new(changelog, tail, ReadUncommitted);
     Box::pin(client.read_range(cursor, |_, record| {
         if record.key == Some(&checkpoint_key(input.index)[..]) {

@@ -41,8 +41,9 @@ mod tests {
 
     #[test]
     fn only_nearly_all_of_the_recent_rows_count() {
-        let (mut watch, mut status, mut all_unwritable) =
-            (RejectionWatch::default(), TaskStatus::default(), 0);
+        let mut watch = RejectionWatch::default();
+        let mut status = TaskStatus::default();
+        let mut all_unwritable = 0;
         for (passed, filtered, late, unwritable, wanted) in [
             (0, 0, 3, 0, false),
             (9_000, 0, 50, 0, false),

@@ -138,10 +138,12 @@ impl<'a> RunningTask<'a> {
     }
 
     async fn read(&mut self, client: &mut AsyncClient, stop: &StopSignal) -> Result<()> {
-        let (spec, board) = (self.spec, &self.spec.run.board);
+        let spec = self.spec;
+        let board = &self.spec.run.board;
         let interval = Duration::from_millis(spec.run.query.commit_interval_ms);
         // The first records after a quiet time are committed at once.
-        let (mut commit_at, mut committed_at) = (Instant::now(), Instant::now());
+        let mut commit_at = Instant::now();
+        let mut committed_at = Instant::now();
         self.post(false);
         if let Some(pause) = self.pause.take() {
             // The commit stores the notice and the position after the gap, so a resume goes on.
@@ -307,7 +309,9 @@ impl<'a> RunningTask<'a> {
             ..FetchBounds::default()
         });
         let bytes_max = INBOX_BYTES_MIN.max(2 * output_bytes_max);
-        let (inbox, input, mut again_at) = (&mut self.inbox, &self.spec.input, None);
+        let inbox = &mut self.inbox;
+        let input = &self.spec.input;
+        let mut again_at = None;
         let from = Offset(self.next.offset);
         consumer.assign_at(input.clone(), self.epochs.fetched.at(from));
         let polled = Box::pin(consumer.poll(&mut |_, batch, record| {
@@ -350,7 +354,8 @@ impl<'a> RunningTask<'a> {
     /// Asks the leader after a fetch that has brought nothing. A new leader's fetches may end
     /// early, and an open transaction hides records. Either would let the partition fall idle.
     async fn confirm_end(&mut self, client: &mut AsyncClient, wait: Duration) -> FetchEnd {
-        let (spec, offset) = (self.spec, self.next.offset);
+        let spec = self.spec;
+        let offset = self.next.offset;
         let is_reached = |end: Result<Offset, _>| end.is_ok_and(|end| end.0 <= offset);
         let is_drained = spec.plan.reads_time(spec.stage)
             && is_reached(
@@ -377,12 +382,15 @@ impl<'a> RunningTask<'a> {
 
     /// Lets the engine work for a slice, and to the end of a record. Returns why it has halted.
     async fn work(&mut self, output_bytes_max: usize) -> Result<Option<Halt>> {
-        let (first, mut slice, now) = (Slice::begin(), Slice::begin(), now_ms());
+        let first = Slice::begin();
+        let mut slice = Slice::begin();
+        let now = now_ms();
         let is_source = self.spec.is_source(self.spec.stage);
         let notes_place =
             is_source && self.epochs.is_current() && self.spec.plan.drops_only_repeats();
         loop {
-            let (engine, output) = (&mut self.engine, &mut self.output);
+            let engine = &mut self.engine;
+            let output = &mut self.output;
             let place = notes_place.then(|| self.inbox.first().map(|it| (it.0.index, it.1)));
             match self
                 .inbox
@@ -437,7 +445,8 @@ impl<'a> RunningTask<'a> {
 
     /// Returns whether there was anything to commit.
     async fn commit(&mut self, is_at_end: bool) -> Result<bool> {
-        let (mut slice, now) = (Slice::begin(), now_ms());
+        let mut slice = Slice::begin();
+        let now = now_ms();
         self.engine.set_position(self.next.offset);
         self.writers.hold(&mut self.engine, &mut self.next);
         let is_drained = is_at_end && self.fetched.is_drained;
@@ -450,7 +459,8 @@ impl<'a> RunningTask<'a> {
         self.names.check(self.spec, &status, &sightings).await?;
         self.next.names = self.names.settled(self.spec);
         if let Some(lead) = &mut self.lead {
-            let (watermark_ms, is_idle) = (status.watermark_ms, status.is_idle);
+            let watermark_ms = status.watermark_ms;
+            let is_idle = status.is_idle;
             // An idle source goes on sending marks, which the others may wait for.
             let (bytes, records) = if is_idle {
                 (0, 0)
@@ -468,7 +478,8 @@ impl<'a> RunningTask<'a> {
         if is_needed {
             self.write().await?;
             self.outlets.commit(&mut self.producer, self.next).await?;
-            let (now, before) = (self.next.totals, self.committed.totals);
+            let now = self.next.totals;
+            let before = self.committed.totals;
             let mut counts = self.spec.run.workshop.counts();
             counts.commits += 1;
             counts.records.read += now.read - before.read;
@@ -507,7 +518,8 @@ impl<'a> RunningTask<'a> {
 
     /// Updates the board.
     fn post(&self, is_at_end: bool) {
-        let (spec, status) = (self.spec, self.engine.status());
+        let spec = self.spec;
+        let status = self.engine.status();
         spec.run.board.post(spec.number, |task| {
             if self.has_proved || task.error.is_none() {
                 (task.phase, task.error) = (TaskPhase::Running, None);

@@ -193,7 +193,8 @@ mod tests {
     type Event = (u64, [i64; 2], i64, Option<i64>, bool);
 
     fn check(kind: &Survey, holds_rows: bool, events: &[Event]) {
-        let (start, mut promises) = (Instant::now(), Promises::new(0, Duration::from_secs(10)));
+        let start = Instant::now();
+        let mut promises = Promises::new(0, Duration::from_secs(10));
         for &(second, times, lag, time, is_idle) in events {
             let writer = |time: i64| WriterFacts {
                 written: time.unsigned_abs(),

@@ -124,7 +124,8 @@ pub(crate) async fn answer(
     if !may_read(visitor, &request.topic).await? {
         return Err(no_topic(&request.topic));
     }
-    let (stored, mut graph) = (service.catalogue.current().await?, BTreeMap::new());
+    let stored = service.catalogue.current().await?;
+    let mut graph = BTreeMap::new();
     let mut topics = vec![request.topic.clone()];
     while let Some(topic) = topics.pop() {
         if graph.contains_key(&topic) {
@@ -166,7 +167,8 @@ pub(crate) async fn answer(
         {
             source = Some(TimeSource::Untimed);
         }
-        let (mut client, mut last) = (service.connector(&query.owner).connect().await?, Vec::new());
+        let mut client = service.connector(&query.owner).connect().await?;
+        let mut last = Vec::new();
         for stage in 0..plan.stages.len() {
             let (hop, own) = Box::pin(read_stage(&mut client, (query, plan), stage)).await?;
             survey.hops.push(hop);
@@ -189,10 +191,8 @@ pub(crate) async fn answer(
 
 impl Survey {
     fn add_writers(&mut self, source: &TimeSource, last: &[Option<Checkpoint>], sampled: &str) {
-        let (mut known, is_input) = (
-            last.iter().flatten(),
-            matches!(source, TimeSource::Input(_)),
-        );
+        let mut known = last.iter().flatten();
+        let is_input = matches!(source, TimeSource::Input(_));
         let lacks_place = |it: &Checkpoint| is_input && it.totals.read > 0 && it.last_row.is_none();
         if matches!(source, TimeSource::Copied) {
             self.has_copiers = true;
@@ -296,7 +296,8 @@ fn is_of_earlier_version(last: &Checkpoint) -> bool {
 }
 
 fn facts_of(last: Option<Checkpoint>, source: &TimeSource, sampled: &str) -> WriterFacts {
-    let (clock, place) = (last.and_then(|it| it.time), last.and_then(|it| it.last_row));
+    let clock = last.and_then(|it| it.time);
+    let place = last.and_then(|it| it.last_row);
     let time = match (source, clock.and_then(|it| it.watermark_ms), place) {
         (TimeSource::Watermark(delay), Some(ms), _) => {
             WriterTime::Watermark(ms.saturating_mul(1000).saturating_sub(*delay))

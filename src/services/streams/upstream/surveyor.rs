@@ -75,7 +75,8 @@ impl Surveyor {
         if let Some(last) = self.last.as_ref().filter(|it| it.began >= not_before) {
             return Ok(Arc::clone(last));
         }
-        let (began, mut times) = (Instant::now(), Vec::new());
+        let began = Instant::now();
+        let mut times = Vec::new();
         let facts: Survey = Box::pin(ask_async(client, &self.call)).await?;
         let last = self.last.clone().filter(|it| {
             it.facts.queries == facts.queries && it.times.len() == facts.writers.len()

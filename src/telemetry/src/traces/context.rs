@@ -54,7 +54,10 @@ impl TraceContext {
                 _ => None,
             })
         };
-        let (version, trace_id, span_id, flags) = (hex(2)?, hex(32)?, hex(16)?, hex(2)?);
+        let version = hex(2)?;
+        let trace_id = hex(32)?;
+        let span_id = hex(16)?;
+        let flags = hex(2)?;
         let ends_well = more.first().is_none_or(|next| version > 0 && *next == b'-');
         let is_valid = ends_well && version != 0xff && trace_id != 0 && span_id != 0;
         is_valid.then_some(TraceContext {
@@ -68,7 +71,9 @@ impl TraceContext {
 /// Writes a `traceparent`.
 impl fmt::Display for TraceContext {
     fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (trace, span, flags) = (self.trace_id, self.span_id, u8::from(self.is_sampled));
+        let trace = self.trace_id;
+        let span = self.span_id;
+        let flags = u8::from(self.is_sampled);
         write!(out, "00-{trace:032x}-{span:016x}-{flags:02x}")
     }
 }
@@ -79,7 +84,8 @@ mod tests {
 
     #[test]
     fn only_valid_headers_are_read() {
-        let (trace, span) = ("0a".repeat(16), "b7".repeat(8));
+        let trace = "0a".repeat(16);
+        let span = "b7".repeat(8);
         for (header, is_sampled) in [
             (format!("00-{trace}-{span}-01"), Some(true)),
             (format!("00-{trace}-{span}-02"), Some(false)),

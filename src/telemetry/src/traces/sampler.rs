@@ -59,7 +59,8 @@ mod tests {
 
     #[test]
     fn a_ratio_decides_the_same_for_one_trace() {
-        let (half, parent) = (Sampler::Ratio(500_000), TraceContext::below(None, true));
+        let half = Sampler::Ratio(500_000);
+        let parent = TraceContext::below(None, true);
         let first = half.samples(Some(parent));
         assert!((0..64).all(|_| half.samples(Some(parent)) == first));
     }

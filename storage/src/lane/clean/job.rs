@@ -122,7 +122,8 @@ impl CleanJob {
             range: range.clone(),
             numbered: None,
         });
-        let (hash, dirty_start) = (KeyHash::new(lane.nonce), partition.dirty_start());
+        let hash = KeyHash::new(lane.nonce);
+        let dirty_start = partition.dirty_start();
         Some(CleanJob {
             dirty_start,
             dirty_bytes: request.unsettled_bytes(partition, request.dirt(partition)),
@@ -219,14 +220,16 @@ impl CleanJob {
         cursors: &mut TableCursors,
     ) -> Result<bool, StorageError> {
         let source = self.sources.get(self.at).expect("the caller has looked");
-        let (range, start) = (source.range.clone(), self.survey.end());
+        let range = source.range.clone();
+        let start = self.survey.end();
         let end = range.part().position + range.batch_bytes();
         let mut next = end;
         if range.end > start {
             let (_, indexed) = range.part().index_before(start);
             next = self.position.unwrap_or(indexed.position);
             let bytes = cursors.of(&range.table).batches_at(&(next..end)).await?;
-            let (mut at, mut since) = (0, now());
+            let mut at = 0;
+            let mut since = now();
             while let Some((info, batch)) = batch_at(&bytes, at) {
                 if info.base_offset < range.end && info.next_offset() > self.survey.end() {
                     let is_new = info.next_offset() > self.dirty_start;
@@ -262,7 +265,8 @@ impl CleanJob {
 
     /// Chooses the next stage. Returns `false` if the cleaning ends here.
     async fn end_survey(&mut self, lane: &Lane) -> bool {
-        let (end, settled) = (self.survey.end(), self.survey.settled_end());
+        let end = self.survey.end();
+        let settled = self.survey.settled_end();
         let is_more = self.ranges().last().is_some_and(|last| last.end > end);
         (self.at, self.position) = (0, None);
         match self.stage {
@@ -298,10 +302,8 @@ impl CleanJob {
     /// Keeps the sources that begin before the survey's end. Returns `false` if the survey has
     /// decided nothing, because it began with an open transaction.
     fn begin_rewriting(&mut self, lane: &Lane) -> bool {
-        let (end, is_undecided) = (
-            self.survey.end(),
-            self.survey.settled_end() <= self.dirty_start,
-        );
+        let end = self.survey.end();
+        let is_undecided = self.survey.settled_end() <= self.dirty_start;
         self.sources.retain(|source| source.range.start < end);
         self.stage = CleanStage::Rewriting;
         if is_undecided {
@@ -320,7 +322,8 @@ impl CleanJob {
     /// The next sources to rewrite. `None` if the cleaning ends here.
     pub(super) fn next_group(&self, lane: &Lane) -> Option<Group> {
         self.with_partition(lane, |_| ())?;
-        let (mut ranges, mut bytes) = (Vec::new(), 0);
+        let mut ranges = Vec::new();
+        let mut bytes = 0;
         for range in self.ranges().skip(self.at) {
             bytes += range.batch_bytes();
             if !ranges.is_empty() && bytes > GROUP_BYTES {
@@ -359,10 +362,8 @@ impl CleanJob {
         let source = self.sources.get(self.at);
         let source = source.expect("groups end with the sources");
         let part = source.range.part();
-        let (position, end) = (
-            self.position.unwrap_or(part.position),
-            part.position + source.range.batch_bytes(),
-        );
+        let position = self.position.unwrap_or(part.position);
+        let end = part.position + source.range.batch_bytes();
         // If the log was truncated in this range, the index shows approximately where the last
         // batch is.
         let last_start = if source.range.end < part.end {
@@ -374,7 +375,8 @@ impl CleanJob {
         let last_source = self.at + 1 == group.end;
         let cursor = cursors.of(&source.range.table);
         let bytes = cursor.batches_at(&(position..end)).await?;
-        let (mut at, mut since) = (0, now());
+        let mut at = 0;
+        let mut since = now();
         while let Some((info, batch)) = batch_at(&bytes, at) {
             at += info.size_bytes;
             if info.base_offset >= source.range.end {

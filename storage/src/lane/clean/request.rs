@@ -90,7 +90,8 @@ impl CleanRequest {
             return dirt;
         }
         for range in self.cleanable(partition) {
-            let (part, bytes) = (range.part(), range.batch_bytes());
+            let part = range.part();
+            let bytes = range.batch_bytes();
             if range.end <= partition.cleaned_end || part.index.is_empty() {
                 dirt.clean_bytes += bytes;
                 continue;

@@ -122,7 +122,8 @@ impl Spill {
         let mut blocks = BufMut::with_capacity(length);
         blocks.extend_from_slice(bytes);
         blocks.put_zeros(length - bytes.len());
-        let (file, blocks) = (self.file.as_ref().expect("just opened"), blocks.freeze());
+        let file = self.file.as_ref().expect("just opened");
+        let blocks = blocks.freeze();
         file.write_at(self.bytes, &blocks).await.map_err(failed)?;
         self.bytes += length as u64;
         Ok(length as u64)

@@ -114,7 +114,8 @@ impl Directory {
     ) -> Result<Vec<String>, StorageError> {
         let dir = self.path.as_path();
         let failed = |source| StorageError::disk(dir, source);
-        let (mut removed, mut quarantined) = (self.incomplete, self.unknown);
+        let mut removed = self.incomplete;
+        let mut quarantined = self.unknown;
         let current = manifest.catalog.as_ref().map(|catalog| catalog.id);
         let outdated = self.catalogs.into_iter().filter(|id| Some(*id) != current);
         removed.extend(outdated.map(names::catalog));

@@ -39,7 +39,8 @@ impl LaneOpener {
         let nonce = self.state.wal.nonce();
         let mut ranges = Vec::new();
         for entry in &manifest.tables {
-            let (files, stride_bytes) = (&self.table_files, self.state.config.read_stride_bytes);
+            let files = &self.table_files;
+            let stride_bytes = self.state.config.read_stride_bytes;
             let table = Table::open(files, dir, nonce, entry, self.now_ms, stride_bytes).await?;
             let table = Rc::new(table);
             let mut live = LiveTable::new(Rc::clone(&table), entry.sequence_end, entry.merges);

@@ -131,7 +131,9 @@ fn a_reader_of_a_long_backlog_evicts_nobody() {
             lagging_reader(&lane).await;
         }
         let mut from = Offset(0);
-        let (mut missed, mut passes, mut reads) = (0, 0, 0);
+        let mut missed = 0;
+        let mut passes = 0;
+        let mut reads = 0;
         let begun = lane.stats();
         while from < Offset(2_500) {
             for _ in 0..20 {
@@ -163,7 +165,8 @@ fn a_reader_of_a_long_backlog_reads_each_block_once() {
         let (lane, _, _) = started(dir.path(), caching()).await;
         filled(&lane).await;
         let begun = lane.stats().table_read_bytes;
-        let (mut from, mut bytes) = (Offset(0), 0);
+        let mut from = Offset(0);
+        let mut bytes = 0;
         while from < Offset(3_000) {
             let read = read(&lane, key(0), from, 30_000).await;
             let mut expected = batch(1, 5, &[1; 1_500]);
@@ -227,7 +230,8 @@ async fn time_of(lane: &Rc<Lane>, offsets: &[i64]) -> Duration {
     let readers: Vec<_> = offsets
         .iter()
         .map(|offset| {
-            let (lane, offset) = (Rc::clone(lane), Offset(*offset));
+            let lane = Rc::clone(lane);
+            let offset = Offset(*offset);
             spawn(async move { read(&lane, key(0), offset, 1).await })
         })
         .collect();
@@ -275,7 +279,8 @@ fn readers_use_the_disk_in_parallel() {
 
 /// Reads some partitions in turns, from the start to `end`. Returns the bytes.
 async fn read_in_turns(lane: &Rc<Lane>, partitions: i32, end: i64, fetch_bytes: usize) -> u64 {
-    let (mut positions, mut bytes) = (vec![Offset(0); partitions as usize], 0);
+    let mut positions = vec![Offset(0); partitions as usize];
+    let mut bytes = 0;
     while positions.iter().any(|from| from.0 < end) {
         for (index, from) in (0..).zip(&mut positions).filter(|(_, from)| from.0 < end) {
             let read = read(lane, key(index), *from, fetch_bytes).await;
@@ -374,7 +379,8 @@ fn a_replay_gets_the_memory_of_flushed_memtables_that_nobody_reads() {
             // How often eight replays read their megabyte and a half, beside a reader at an offset.
             let replays = async |tail| {
                 sleep(UNREAD).await;
-                let (before, mut bytes) = (lane.stats().table_read_bytes, 0);
+                let before = lane.stats().table_read_bytes;
+                let mut bytes = 0;
                 for _ in 0..8 {
                     assert!(is_in_memory(tail), "the reader at {tail} is displaced");
                     bytes = read_in_turns(&lane, 1, 100, 50_000).await;

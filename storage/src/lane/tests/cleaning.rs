@@ -238,7 +238,8 @@ fn a_copy_of_a_compacted_log_learns_where_each_leader_epoch_begins() {
                 value: Some(&[7; 1_000]),
                 headers: &[],
             });
-            let (bytes, epoch) = (builder.build(), LeaderEpoch(1 + nth / 7));
+            let bytes = builder.build();
+            let epoch = LeaderEpoch(1 + nth / 7);
             let batch = BatchView::whole(&bytes).unwrap();
             while lane.append(key(0), epoch, &batch).is_err() {
                 lane.writable().await;
@@ -688,7 +689,8 @@ fn a_cleaning_holds_one_window_of_its_ranges() {
         }
         assert!(lane.clean(key(0), POLICY, end, 10_000));
         let mut cleaning = lane.begin_cleaning().unwrap();
-        let (mut steps, mut windows) = (0, 0);
+        let mut steps = 0;
+        let mut windows = 0;
         while lane.clean_step(&mut cleaning).await.unwrap() {
             steps += 1;
             windows = cleaning.windows().max(windows);

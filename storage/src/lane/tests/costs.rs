@@ -66,7 +66,8 @@ fn keys_that_exceed_the_memory_are_cleaned_in_one_pass() {
             for round in 1..=2 {
                 append_keys(&lane, 0..keys).await;
                 let end = flushed(&lane, 0).await;
-                let (size, before) = (lane.size_bytes(key(0)).unwrap(), lane.stats());
+                let size = lane.size_bytes(key(0)).unwrap();
+                let before = lane.stats();
                 assert!(lane.clean(key(0), POLICY, end, 100));
                 while lane.stats().cleanings < round {
                     settled(&lane).await;

@@ -321,7 +321,8 @@ fn nothing_is_appended_while_a_log_is_cut() {
             let lane = Rc::clone(&lane);
             streambus_shards::spawn(async move { lane.truncate_to(key(0), Offset(to)).await })
         };
-        let (first, second) = (cut(7), cut(4));
+        let first = cut(7);
+        let second = cut(4);
         while !lane.state.borrow().partition(key(0)).unwrap().is_being_cut {
             yield_now().await;
         }

@@ -56,7 +56,8 @@ async fn drop_all(lane: &Lane) {
 
 /// The number of different sizes that the tables have until they are gone.
 async fn steps_until_gone() -> usize {
-    let (began, mut sizes) = (now(), vec![table_bytes().await]);
+    let began = now();
+    let mut sizes = vec![table_bytes().await];
     while sizes.last() != Some(&0) {
         assert!(began.elapsed() < Duration::from_secs(5), "{sizes:?}");
         sleep(Duration::from_millis(1)).await;
@@ -145,7 +146,8 @@ fn a_quiet_disk_gets_pieces_too_because_a_load_may_begin() {
 
 #[test]
 fn a_hard_link_to_a_table_keeps_its_contents() {
-    let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+    let dir = tempfile::tempdir().unwrap();
+    let copy = tempfile::tempdir().unwrap();
     let tables = |dir: &Path| {
         let mut names = disk::list(dir).unwrap();
         names.retain(|name| name.starts_with("table-"));

@@ -14,7 +14,8 @@ enum Call {
 
 /// Begins a call for partition 0, and lets it run until it waits.
 async fn begin(lane: &Rc<Lane>, call: Call) -> Task<Result<(), StorageError>> {
-    let (lane, begun) = (Rc::clone(lane), Rc::new(Cell::new(false)));
+    let lane = Rc::clone(lane);
+    let begun = Rc::new(Cell::new(false));
     let has_begun = Rc::clone(&begun);
     let task = spawn(async move {
         begun.set(true);

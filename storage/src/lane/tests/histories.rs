@@ -181,7 +181,8 @@ impl Life {
         let ends = self.lane.ends(key).expect("it is there");
         let mut known = self.references.borrow()[&key].clone();
         known.cut(ends.durable_end.0);
-        let (mut from, mut bytes) = (ends.start, Vec::new());
+        let mut from = ends.start;
+        let mut bytes = Vec::new();
         while from < ends.durable_end {
             let read = match self.lane.read(key, from, 20_000, ends.durable_end) {
                 Ok(ReadPlan::Cold(cold)) => cold.read().await,
@@ -214,7 +215,8 @@ impl Life {
             })
         };
         let gap = [0, 0, 0, 1, 7][self.below(5) as usize];
-        let (base, producer) = (Offset(end + gap), self.below(3) as i64);
+        let base = Offset(end + gap);
+        let producer = self.below(3) as i64;
         let mut event = if open.contains(&producer) && self.below(2) == 0 {
             marker_event(producer, self.below(3) > 0, self.now_ms, base)
         } else {
@@ -280,7 +282,8 @@ impl Life {
             );
             known.clone()
         };
-        let (mut snapshot_at, mut tail) = (None, Vec::new());
+        let mut snapshot_at = None;
+        let mut tail = Vec::new();
         let replayed = self.lane.replay_producers(key, |one| match one {
             ProducerReplay::State { offset, bytes } => {
                 let at = offset.0;
@@ -544,7 +547,9 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>, calm: &'static [u6
     for life in 0..=LIVES {
         world.boot(host);
         let stats = Rc::new(RefCell::new(LaneStats::default()));
-        let (of_life, known, of_lane) = (world.clone(), Rc::clone(&references), Rc::clone(&stats));
+        let of_life = world.clone();
+        let known = Rc::clone(&references);
+        let of_lane = Rc::clone(&stats);
         let config = config.clone();
         let pause_us_max = if calm.contains(&life) { 4_000 } else { 400 };
         let opened = world.spawn_on(host, async move {
@@ -591,7 +596,8 @@ fn random_histories_match_the_reference() {
         Some(seed) => seed..seed + 1,
         None => 0..number("STREAMBUS_HISTORIES").unwrap_or(SEEDS),
     };
-    let (count, begun) = (seeds.end - seeds.start, seeds.start);
+    let count = seeds.end - seeds.start;
+    let begun = seeds.start;
     for seed in seeds {
         let of_seed = Rc::clone(&met);
         let report = sim::run(Simulation::new(seed), move |world| {

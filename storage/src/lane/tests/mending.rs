@@ -36,7 +36,8 @@ fn a_table_with_a_damaged_run_list_footer_or_trailer_is_rewritten() {
             let lane = writing_once(&dir, scrubbed()).await;
             load(&lane, 0..40).await;
             let table = first_table(&lane);
-            let (list, path) = (table.footer.run_list.unwrap(), table.path().to_owned());
+            let list = table.footer.run_list.unwrap();
+            let path = table.path().to_owned();
             let footer = list.position + u64::from(list.bytes).next_multiple_of(4_096);
             let position = [list.position + 40, footer + 9, table.file_bytes - 4_090][kind];
             drop(table);
@@ -70,7 +71,8 @@ fn a_repair_rebuilds_a_run_list_and_revives_no_cut_record() {
         lane.drop_partition(key(7)).await.unwrap();
         load(&lane, 0..40).await;
         let table = first_table(&lane);
-        let (list, path) = (table.footer.run_list.unwrap(), table.path().to_owned());
+        let list = table.footer.run_list.unwrap();
+        let path = table.path().to_owned();
         drop(table);
         lane.truncate_to(key(3), Offset(5)).await.unwrap();
         lane.close().await.unwrap();

@@ -177,7 +177,9 @@ async fn lives(world: World, with_faults: bool) {
     let config = super::drawn(&world, config);
     for life in 0..=LIVES {
         world.boot(host);
-        let (of_life, logs_of_life, config) = (world.clone(), Rc::clone(&logs), config.clone());
+        let of_life = world.clone();
+        let logs_of_life = Rc::clone(&logs);
+        let config = config.clone();
         let opened = world.spawn_on(host, async move {
             let opened = Lane::open(Path::new(DIR), config).await;
             let (lane, _) = opened.unwrap_or_else(|error| panic!("life {life}: {error}"));

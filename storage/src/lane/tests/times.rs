@@ -74,7 +74,6 @@ async fn finds(lane: &Rc<Lane>, name: &str, cases: &[Case]) {
     }
 }
 
-#[expect(clippy::too_many_lines, reason = "one table")]
 #[test]
 fn records_are_found_by_their_time_and_not_by_what_headers_claim() {
     // Proves, in memory and in tables, that records before the log start are not found, even in the

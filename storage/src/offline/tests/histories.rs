@@ -204,7 +204,8 @@ async fn found(what: &str) -> Content {
     let (lane, _) = Lane::open(Path::new(DIR), config()).await.unwrap();
     let mut content = Content::new();
     for key in lane.partitions() {
-        let (mut next, mut newest) = (Offset(0), LeaderEpoch(0));
+        let mut next = Offset(0);
+        let mut newest = LeaderEpoch(0);
         for bytes in batches_of(&lane, key).await {
             let info = BatchHeader::read(&bytes).unwrap();
             assert!(

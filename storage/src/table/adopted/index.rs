@@ -78,7 +78,9 @@ impl AdoptedIndex {
             .last()
             .is_none_or(|last| last.key < part.key);
         assert!(sorted, "partitions out of order in a table");
-        let (position, mut index, mut rest) = (self.footer.data_bytes, Vec::new(), part.batches);
+        let position = self.footer.data_bytes;
+        let mut index = Vec::new();
+        let mut rest = part.batches;
         for run in part.runs {
             let (batches, later) = rest.split_at(run.batches as usize);
             self.add_batches(batches, run.position.into(), &mut index);
@@ -124,7 +126,9 @@ impl AdoptedIndex {
         let mut rest = batches;
         while let Some(first) = rest.first() {
             let position = self.footer.data_bytes;
-            let (mut bytes, mut count, mut in_file) = (0, 0, at..at);
+            let mut bytes = 0;
+            let mut count = 0;
+            let mut in_file = at..at;
             for size in rest.iter().map(|batch| batch.bytes.len()) {
                 if count > 0 && bytes + size > self.footer.block_bytes {
                     break;
@@ -156,7 +160,9 @@ impl AdoptedIndex {
     /// write. The producers of a busy lane have many megabytes, which is too much for one step.
     pub(crate) fn next_write(&mut self) -> Option<Buf> {
         while self.appended.len() < WRITE_BYTES {
-            let (position, at, first) = (self.footer.data_bytes, self.end(), self.appended.len());
+            let position = self.footer.data_bytes;
+            let at = self.end();
+            let first = self.appended.len();
             for notes in &mut self.notes {
                 let room = first + self.footer.block_bytes - self.appended.len();
                 let count = notes.len().min(room);

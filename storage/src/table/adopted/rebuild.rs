@@ -79,7 +79,8 @@ pub(crate) async fn rebuild(
     let mut parts: BTreeMap<PartitionKey, PartRuns> = parts
         .map(|part| (part.key, PartRuns::at(part.position)))
         .collect();
-    let (mut list, mut position) = (RunList::default(), FIRST_COMMIT_POSITION);
+    let mut list = RunList::default();
+    let mut position = FIRST_COMMIT_POSITION;
     let mut epoch = None;
     while position < place.position {
         let block = twice(|| file.read_at(position, BLOCK_BYTES)).await?;
@@ -95,7 +96,8 @@ pub(crate) async fn rebuild(
             return Ok(None);
         };
         for record in records {
-            let (key, at) = (record.header.key, position + record.payload.start as u64);
+            let key = record.header.key;
+            let at = position + record.payload.start as u64;
             let payload = commit.get(record.payload).unwrap_or_default();
             match (record.header.kind, parts.get_mut(&key)) {
                 // Only what follows belongs to the partition of the table.
@@ -152,7 +154,8 @@ async fn exact(
     let place = footer.run_list.expect("the table is adopted");
     let bytes = (place.bytes as usize).next_multiple_of(BLOCK_BYTES);
     let (stored, _) = read_around(file, place.position, bytes).await?;
-    let (rebuilt, runs_bytes) = (list.encode(), 4 + list.runs.len() * RUN_BYTES);
+    let rebuilt = list.encode();
+    let runs_bytes = 4 + list.runs.len() * RUN_BYTES;
     let stored_shadows = stored.get(runs_bytes..place.bytes as usize);
     let mixed = [rebuilt.get(..runs_bytes), stored_shadows].map(Option::unwrap_or_default);
     let holds = |bytes: &Vec<u8>| checksum(nonce, footer.id, place.position, bytes) == place.crc;

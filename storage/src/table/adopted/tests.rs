@@ -35,7 +35,8 @@ fn sample(producers: &[u8]) -> (Vec<u8>, Vec<u8>) {
     };
     let mut wal = WalBuffer::new(NONCE, 7, bounds, WalPlace::START);
     wal.tune(1 << 20, true);
-    let (mut placement, mut logs) = (Placement::default(), [const { Vec::new() }; 3]);
+    let mut placement = Placement::default();
+    let mut logs = [const { Vec::new() }; 3];
     for (nth, slot) in [1, 0, 0, 2, 1, 0].into_iter().enumerate() {
         let bytes = batch(2, nth as i64, &vec![nth as u8; 100 + nth]);
         let offset = Offset(10 + 2 * logs[slot].len() as i64);
@@ -45,7 +46,8 @@ fn sample(producers: &[u8]) -> (Vec<u8>, Vec<u8>) {
             wal.next_payload_position(),
             bytes.len(),
         );
-        let (place, view) = ((offset, LeaderEpoch(3)), BatchView::whole(&bytes).unwrap());
+        let place = (offset, LeaderEpoch(3));
+        let view = BatchView::whole(&bytes).unwrap();
         let framed = wal.append_batch(RecordKind::Batch, key(slot), slot, place, &view);
         logs[slot].push(MemBatch {
             base_offset: offset,

@@ -31,7 +31,8 @@ fn only_an_operator_who_asks_for_all_tenants_reaches_their_mirrors() {
         ..Default::default()
     };
     let mut operator = Client::connect(&broker.node.to_string(), config).unwrap();
-    let (mut a, mut default) = (client(broker.core), client(broker.node));
+    let mut a = client(broker.core);
+    let mut default = client(broker.node);
     assert_eq!(code(&mut a, "t"), ErrorCode::ClusterAuthorizationFailed);
     assert_eq!(code(&mut default, "a/t"), ErrorCode::InvalidTopicException);
     assert_eq!(code(&mut operator, "a/t"), ErrorCode::None);

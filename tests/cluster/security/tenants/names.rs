@@ -120,11 +120,10 @@ fn patterns_and_members_see_the_names_of_their_tenant() {
         id
     });
     for ((user, client), id) in all.iter_mut().zip(ids) {
-        let (start, config) = (Start::Earliest, ConsumerConfig::default());
-        let (mut member, mut read) = (
-            client.group_consumer("g", &["orders"], start, config),
-            vec![],
-        );
+        let start = Start::Earliest;
+        let config = ConsumerConfig::default();
+        let mut member = client.group_consumer("g", &["orders"], start, config);
+        let mut read = vec![];
         eventually("the member reads", || {
             let polled = member.poll(&mut |_, _, it| read.extend(it.value.map(<[u8]>::to_vec)));
             polled.unwrap() > 0

@@ -11,7 +11,8 @@ use crate::registry::{exchange, schema};
 
 /// Asks the registry as a user, again while its topic is not available.
 fn registry(broker: &Broker, user: &str, line: &str, body: &Value) -> (u16, Value) {
-    let (http, mut answer) = (login(broker, user).outside_the_api(), (0, Value::Null));
+    let http = login(broker, user).outside_the_api();
+    let mut answer = (0, Value::Null);
     eventually(line, || {
         answer = http.call(&line.replacen(" /", " /registry/", 1), body);
         answer.0 < 500
@@ -125,7 +126,8 @@ fn each_tenant_has_its_own_subjects_and_schema_ids() {
             value: Some(&[0, 0, 0, 0, id, 0]),
             ..NewRecord::default()
         });
-        let (batch, mut code) = (batch.build(), 0);
+        let batch = batch.build();
+        let mut code = 0;
         eventually("the broker has a verdict", || {
             code = send(wire, "t", &batch, PRODUCE).code;
             code != 19

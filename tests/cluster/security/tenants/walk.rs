@@ -32,7 +32,8 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
 pub(super) fn furnish(client: &mut Client, known: &str) {
     for name in [known, "secret-topic"] {
         client.create_topic(name, 1, 1).unwrap();
-        let (partition, config) = (TopicPartition::new(name, 0), ProducerConfig::default());
+        let partition = TopicPartition::new(name, 0);
+        let config = ProducerConfig::default();
         let mut producer = client
             .transactional_producer(name, PATIENCE, config)
             .unwrap();
@@ -204,7 +205,8 @@ fn contains(bytes: &[u8], part: &[u8]) -> bool {
 
 /// Sends each API in its first and last version about each subject. Returns the answers' sizes.
 fn walk(broker: &Broker, user: &str, subjects: &[Subject<'_>], ids: &[TopicId]) -> Vec<String> {
-    let (wire, mut sizes) = (&mut wire_of(broker, user), Vec::new());
+    let wire = &mut wire_of(broker, user);
+    let mut sizes = Vec::new();
     let versions = ApiVersionsRequest {
         client_software_name: OWN_SOFTWARE.into(),
         client_software_version: "1".into(),
@@ -212,7 +214,8 @@ fn walk(broker: &Broker, user: &str, subjects: &[Subject<'_>], ids: &[TopicId]) 
     };
     let served: Vec<_> = wire.ask(&versions, 3, |it| it.api_keys.iter().collect());
     let denials = || counter(&scrape(broker.admin), "streambus_denials_total");
-    let (is_tenant, stored) = (user.contains('/'), format!("{}/", &user[..4]));
+    let is_tenant = user.contains('/');
+    let stored = format!("{}/", &user[..4]);
     for row in served {
         let api = api(row.api_key);
         let is_open = OPEN.split(' ').any(|name| name == api.name);
@@ -272,10 +275,8 @@ fn no_api_shows_or_changes_anything_of_another_tenant() {
         client_id: ALL_TENANTS_CLIENT.to_owned(),
         ..ClientConfig::default()
     };
-    let (address, security) = (
-        broker.core.to_string(),
-        site.tls().with_login(scram("admin")),
-    );
+    let address = broker.core.to_string();
+    let security = site.tls().with_login(scram("admin"));
     let mut all = Client::connect_securely(&address, config, security).unwrap();
     let marked = transactions(&mut all).remove(0).replace("/x", "/orders");
     assert!(marked.starts_with(MARK) && groups(&mut all) == ["own"]);

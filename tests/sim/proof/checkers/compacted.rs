@@ -20,7 +20,8 @@ enum StoredRecord {
 
 /// A compacted log of these records, one after the other, of which the last pass found some.
 fn history(records: &[StoredRecord], found: &[i64]) -> History {
-    let (a, b) = (key_of(value(0)), key_of(value(1)));
+    let a = key_of(value(0));
+    let b = key_of(value(1));
     assert_ne!(a, b, "two keys");
     let mut numbers = 0..;
     let mut next = |key: [u8; 1], deletes: bool| {

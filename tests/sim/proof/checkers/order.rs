@@ -9,7 +9,8 @@ use super::{Case, ms, run};
 
 fn swap_offsets(history: &mut History, a: usize, b: usize) {
     let end = |at: u64, offset| Some((ms(at), End::Stored(Some(Offset(offset)))));
-    let (first, second) = (history.sends[a].invoked, history.sends[b].invoked);
+    let first = history.sends[a].invoked;
+    let second = history.sends[b].invoked;
     history.sends[a].end = end(u64::try_from(first.as_millis()).unwrap() + 5, 4);
     history.sends[b].end = end(u64::try_from(second.as_millis()).unwrap() + 5, 3);
 }

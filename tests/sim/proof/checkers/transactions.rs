@@ -122,7 +122,6 @@ fn gone(history: &mut History, number: u32, from: &[Log]) {
 }
 
 #[test]
-#[expect(clippy::too_many_lines, reason = "a table of cases")]
 fn a_transaction_has_one_outcome_and_is_seen_once_it_is_decided() {
     // Proves the rules about all logs together, and about what readers saw before the last pass.
     let cases: &[Case] = &[

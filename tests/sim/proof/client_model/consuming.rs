@@ -134,10 +134,8 @@ impl Member {
         self.take_events();
         let Some(record) = record else { return };
         self.stage.counts[1].update(|count| count + usize::from(self.stage.is_stormy()));
-        let (own, offset) = (
-            self.partitions.get_mut(record.partition()).unwrap(),
-            record.offset().0,
-        );
+        let own = self.partitions.get_mut(record.partition()).unwrap();
+        let offset = record.offset().0;
         assert!(!own.is_paused, "{record:?} is paused");
         if record.value().unwrap()[0] != self.life {
             return assert!(own.is_replaced, "{record:?} is of the old topic");
@@ -193,14 +191,12 @@ impl Member {
 
     /// Commits the positions in a transaction, or aborts and rewinds.
     async fn transact(&mut self) -> Result<(), ClientError> {
-        let (stage, config) = (
-            Rc::clone(&self.stage),
-            ProducerConfig {
-                delivery_timeout_ms: 2_000,
-                record_bytes_max: 200,
-                ..ProducerConfig::default()
-            },
-        );
+        let stage = Rc::clone(&self.stage);
+        let config = ProducerConfig {
+            delivery_timeout_ms: 2_000,
+            record_bytes_max: 200,
+            ..ProducerConfig::default()
+        };
         let mut producer = match self.producer.take() {
             Some(producer) => producer,
             None => {
@@ -296,7 +292,8 @@ impl Member {
 
     async fn call(&mut self) {
         self.take_events();
-        let (stage, draws) = (Rc::clone(&self.stage), &Rc::clone(&self.stage).draws);
+        let stage = Rc::clone(&self.stage);
+        let draws = &Rc::clone(&self.stage).draws;
         let partition = TopicPartition::new(TOPIC, i32::from(draws.below(2) == 0));
         let own = self.partitions.get_mut(&partition).unwrap();
         match draws.below(100) {
@@ -358,13 +355,11 @@ impl Member {
 /// Creates the topic, and writes at least [`LENGTH`] records to each partition.
 async fn fill(stage: &Stage, life: u8) {
     stage.create(TOPIC).await;
-    let (producer, value) = (
-        stage.admin.producer(ProducerConfig {
-            batch_bytes_max: 200,
-            ..ProducerConfig::default()
-        }),
-        [life],
-    );
+    let producer = stage.admin.producer(ProducerConfig {
+        batch_bytes_max: 200,
+        ..ProducerConfig::default()
+    });
+    let value = [life];
     for index in (0..2 * LENGTH).map(|count| i32::from(count % 2 == 0)) {
         let record = OutgoingRecord::to(TOPIC)
             .partition(index)

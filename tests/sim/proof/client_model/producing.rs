@@ -41,7 +41,8 @@ impl Ledger {
         self.open.sort_by_key(|sent| sent.key);
         let mut waiting = None;
         self.open.retain(|sent| {
-            let (line, age) = ((sent.key.0, sent.key.1), sent.taken_at.elapsed());
+            let line = (sent.key.0, sent.key.1);
+            let age = sent.taken_at.elapsed();
             let Some(result) = sent.delivery.result() else {
                 assert!(
                     age <= TIMEOUT + SLACK,
@@ -87,13 +88,12 @@ async fn send_some(
     count: &mut u64,
     ledger: &RefCell<Ledger>,
 ) {
-    let (draws, mut sends) = (&stage.draws, Vec::new());
+    let draws = &stage.draws;
+    let mut sends = Vec::new();
     for _ in 0..=draws.below(12) {
         *count += 1;
-        let (key, is_oversized) = (
-            (id, i32::from(draws.below(2) == 0), *count),
-            draws.below(25) == 0,
-        );
+        let key = (id, i32::from(draws.below(2) == 0), *count);
+        let is_oversized = draws.below(25) == 0;
         let value = format!(
             "{id} {count:<width$}",
             width = if is_oversized { 1_100 } else { 60 }
@@ -136,7 +136,8 @@ async fn send_some(
 
 pub(super) async fn run(stage: Rc<Stage>) {
     stage.create(TOPIC).await;
-    let (ledger, draws) = (Rc::new(RefCell::new(Ledger::default())), &stage.draws);
+    let ledger = Rc::new(RefCell::new(Ledger::default()));
+    let draws = &stage.draws;
     let watched = Rc::clone(&ledger);
     let _watcher = spawn(async move {
         loop {
@@ -144,7 +145,8 @@ pub(super) async fn run(stage: Rc<Stage>) {
             sleep(Duration::from_millis(5)).await;
         }
     });
-    let (mut id, mut count) = (0, 0);
+    let mut id = 0;
+    let mut count = 0;
     while stage.is_stormy() {
         id += 1;
         let producer = stage.cluster.producer(ProducerConfig {
@@ -171,7 +173,8 @@ pub(super) async fn run(stage: Rc<Stage>) {
 }
 
 async fn compare_with_the_log(stage: &Stage, mut ended: BTreeMap<(u64, i32, u64), Option<i64>>) {
-    let (mut ends, mut last) = (BTreeMap::new(), BTreeMap::new());
+    let mut ends = BTreeMap::new();
+    let mut last = BTreeMap::new();
     for partition in [0, 1].map(|index| TopicPartition::new(TOPIC, index)) {
         while !ends.contains_key(&partition) {
             sleep(Duration::from_millis(100)).await;

@@ -124,7 +124,8 @@ impl SimulatedStream {
     ) -> Poll<Result<usize, TransportError>> {
         if self.unread.is_empty() {
             let socket = self.socket.get::<Socket>();
-            let (stream, mut read) = (Rc::clone(&socket.stream), socket.read.borrow_mut());
+            let stream = Rc::clone(&socket.stream);
+            let mut read = socket.read.borrow_mut();
             let next = || {
                 Box::pin(async move { stream.read(BufMut::with_capacity(16 << 10)).await })
                     as LocalFuture<_>
@@ -144,11 +145,9 @@ impl SimulatedStream {
 
 impl Stream for SimulatedStream {
     fn write<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a, Result<(), TransportError>> {
-        let (socket, bytes, within) = (
-            self.socket.get::<Socket>(),
-            [Buf::from(parts.concat())],
-            self.within,
-        );
+        let socket = self.socket.get::<Socket>();
+        let bytes = [Buf::from(parts.concat())];
+        let within = self.within;
         sendable(async move {
             let written = timeout(within, socket.stream.write_all(&bytes)).await;
             written

@@ -77,7 +77,8 @@ fn is_commit(batch: &BatchView<'_>) -> bool {
 
 /// The number of committed batches of each producer before an offset.
 fn committed(log: &[u8], end: i64) -> BTreeMap<ProducerId, usize> {
-    let (mut open, mut counts) = (BTreeMap::new(), BTreeMap::new());
+    let mut open = BTreeMap::new();
+    let mut counts = BTreeMap::new();
     let batches = Batches::new(log).flatten();
     for batch in batches.take_while(|it| it.base_offset().0 < end) {
         let Some(producer) = batch.producer_id() else {
@@ -134,7 +135,8 @@ async fn plan_rewind(mirror: &Site, logs: &[Vec<u8>], cut: &[i64]) {
 }
 
 async fn fail_over_to_a_cut(world: World) {
-    let (east, west) = (Site::start(&world, 0).await, Site::start(&world, 1).await);
+    let east = Site::start(&world, 0).await;
+    let west = Site::start(&world, 1).await;
     let link = world.add_host(IpAddr::from([10, 0, 1, 2]));
     world.boot(link);
     let recorder = Recorder::new();

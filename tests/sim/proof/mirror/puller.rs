@@ -28,7 +28,8 @@ impl Puller {
     /// of what the mirror has acknowledged.
     pub(super) async fn run(&self, acknowledged: &Cell<i64>) -> Result<(), PullStop> {
         while let Ok(position) = self.to.position(self.index).await {
-            let (mut end, epoch) = (position.log_end, position.last_epoch);
+            let mut end = position.log_end;
+            let epoch = position.last_epoch;
             let mut pull = Pull::new(self.source_topic, PullPosition { end, epoch }, wall_ms());
             loop {
                 let Some((records, log_start)) = self.step(&mut pull).await? else {

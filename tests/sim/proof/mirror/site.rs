@@ -386,7 +386,8 @@ impl Site {
 
     /// The batches of one replica from `from` on, once it has committed those before `until`.
     pub(crate) async fn log(&self, index: i32, node: i32, from: i64, until: i64) -> Vec<u8> {
-        let (mut log, mut offset) = (Vec::new(), Offset(from));
+        let mut log = Vec::new();
+        let mut offset = Offset(from);
         while offset.0 < until {
             let fetched = self.fetch((index, Some(node)), LeaderEpoch(-1), offset);
             let records = fetched.await.map_or_default(|one| one.records);

@@ -38,9 +38,12 @@ pub(super) async fn trouble(world: World, sites: [Site; 2], link: HostId) {
     let network = world.network();
     loop {
         sleep(millis(&world, 100, 1_500)).await;
-        let (at, number, kind) = (draw(2), draw(3), draw(8));
+        let at = draw(2);
+        let number = draw(3);
+        let kind = draw(8);
         world.note(format!("fault {kind} of node {number} in cluster {at}"));
-        let (site, node) = (&sites[at], &sites[at].nodes[number]);
+        let site = &sites[at];
+        let node = &sites[at].nodes[number];
         let hosts = site.nodes.iter().map(streambus_tests::cluster::Node::host);
         match kind {
             0 | 1 => node.kill(Kill::Power),
@@ -201,7 +204,8 @@ fn open_transactions(log: &[u8]) -> Vec<(ProducerId, Offset)> {
 
 /// Checks a switched partition against its source. Returns the batches before the fork.
 async fn check_fork(east: &Site, west: &Site, fork: &Fork, acknowledged: i64) -> Vec<u8> {
-    let (index, end) = (fork.partition, fork.offset.0);
+    let index = fork.partition;
+    let end = fork.offset.0;
     assert!(
         acknowledged <= end,
         "mirrored batches are lost from {end} on"
@@ -257,8 +261,10 @@ async fn assert_equal(
 
 async fn there_and_back(world: World) {
     let seed = world.seed();
-    let (is_planned, ids_collide) = (seed.is_multiple_of(2), !seed.is_multiple_of(3));
-    let (east, west) = (Site::start(&world, 0).await, Site::start(&world, 1).await);
+    let is_planned = seed.is_multiple_of(2);
+    let ids_collide = !seed.is_multiple_of(3);
+    let east = Site::start(&world, 0).await;
+    let west = Site::start(&world, 1).await;
     let link = world.add_host(IpAddr::from([10, 0, 1, 2]));
     world.boot(link);
     let recorder = Recorder::new();
@@ -275,7 +281,8 @@ async fn there_and_back(world: World) {
     west.create(east_topic, PARTITIONS, &[]).await;
     let faults = spawn(trouble(world.clone(), [east.clone(), west.clone()], link));
 
-    let (in_east, in_west) = (Acknowledged::default(), Acknowledged::default());
+    let in_east = Acknowledged::default();
+    let in_west = Acknowledged::default();
     let east_writers = writers(&east, &in_east, east_id).await;
     let _transactions = spawn(transact(east.again()));
     let pullers = Pullers::start(&world, link, [&east, &west], east_topic);
@@ -344,8 +351,10 @@ fn two_clusters_show_a_switch_that_leaves_transactions_open() {
 #[test]
 fn a_mirror_stops_if_its_source_loses_records_or_is_created_again() {
     passes(1, |world| async move {
-        let (east, west) = (Site::start(&world, 0).await, Site::start(&world, 1).await);
-        let (recorder, name) = (Recorder::new(), TopicPartition::new(TOPIC, 0));
+        let east = Site::start(&world, 0).await;
+        let west = Site::start(&world, 1).await;
+        let recorder = Recorder::new();
+        let name = TopicPartition::new(TOPIC, 0);
         let created = east.client.create_topic(TOPIC, 1, &[], 50, &recorder);
         let source_topic = created.await.unwrap();
         west.create(source_topic, 1, &[]).await;

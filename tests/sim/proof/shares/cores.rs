@@ -104,7 +104,8 @@ fn a_slow_member_gets_one_poll_at_a_time_and_each_broker_has_its_turn() {
 fn a_fast_member_gets_a_poll_from_each_broker_only_of_few() {
     on_many_brokers(async |rig| {
         rig.fill(9).await;
-        let (mut sessions, mut served) = (rig.sessions().await, Vec::new());
+        let mut sessions = rig.sessions().await;
+        let mut served = Vec::new();
         for one in &mut sessions {
             one.member.fetch.max_wait_ms = 50;
         }
@@ -123,7 +124,8 @@ fn the_loan_of_a_dead_node_holds_up_no_other() {
             from_the_start(rig, async move |rig| {
                 rig.fill(1).await;
                 let mut sessions = rig.sessions().await;
-                let (mut first, mut other) = (sessions.remove(dead), sessions.remove(0));
+                let mut first = sessions.remove(dead);
+                let mut other = sessions.remove(0);
                 assert_eq!(first.take(10).await.len(), 10);
                 sleep(10 * SECOND).await;
                 assert_eq!(other.take(10).await, []);
@@ -164,7 +166,8 @@ async fn put_later(rig: Rc<Rig>, partition: i32) -> streambus_shards::Instant {
 #[test]
 fn a_member_passes_many_brokers_at_once_and_still_comes_to_rest() {
     on_cores(12, async |rig| {
-        let (mut one, mut rounds) = (rig.librdkafka_worker().await, Vec::new());
+        let mut one = rig.librdkafka_worker().await;
+        let mut rounds = Vec::new();
         for job in 0..18 {
             one.member.heartbeat(0).await.unwrap();
             one.member.client.refresh(&[TOPIC]).await.unwrap();
@@ -274,7 +277,8 @@ fn a_byte_quota_holds_records_back_and_no_acknowledgement() {
             validate_only: false,
         };
         rig.client.call(None, &request).await.unwrap();
-        let (mut sessions, began) = (rig.sessions().await, now());
+        let mut sessions = rig.sessions().await;
+        let began = now();
         for one in &mut sessions {
             one.take(0).await;
         }
@@ -367,7 +371,8 @@ fn fetches_that_carry_acknowledgements_starve_no_partition() {
         for partition in 0..PARTITIONS {
             member.exchange(partition, &[], 0).await.unwrap();
         }
-        let (mut held, mut served) = (None, [0; 3]);
+        let mut held = None;
+        let mut served = [0; 3];
         for _ in 0..12 {
             let said = Vec::from_iter(held.map(|place| (place, ACCEPT)));
             let reply = member.exchange(held.unwrap_or((0, 0)).0, &said, 1).await;

@@ -136,7 +136,8 @@ fn a_slow_store_delays_no_local_partition() {
     passes(1, |world: World| async move {
         let site = one_leader(&world, 20, 20).await;
         site.store.state().faults.delay = Duration::from_millis(200);
-        let (all, began) = ((2..20).map(|index| (index, 0)).collect::<Vec<_>>(), now());
+        let all = (2..20).map(|index| (index, 0)).collect::<Vec<_>>();
+        let began = now();
         let is_whole = async || {
             site.read_committed(&all, 1 << 20)
                 .await

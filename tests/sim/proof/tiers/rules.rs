@@ -35,7 +35,8 @@ impl TieredSite {
 #[test]
 fn a_node_with_another_store_frees_and_uploads_nothing() {
     let scenario = |world: World| async move {
-        let (site, other) = (TieredSite::with_topic(&world).await, SimStore::default());
+        let site = TieredSite::with_topic(&world).await;
+        let other = SimStore::default();
         let lost = (site.leader(0).await + 1) % 3;
         site.nodes[lost].stop().await;
         site.nodes[lost].tier_to(&other);
@@ -493,7 +494,8 @@ async fn a_former_replica_returns(world: World, loses_the_leader: bool) {
     site.fill(0, 300, 10).await;
     let log = site.all().await;
     assert!(site.client.reassign_topic(TOPIC, 1, &[0, 2_000], 300).await);
-    let (cluster, rate) = ((4, ""), "follower.replication.throttled.rate");
+    let cluster = (4, "");
+    let rate = "follower.replication.throttled.rate";
     site.client.set(cluster, (rate, "100000")).await.unwrap();
     let returning = site.client.try_reassign(TOPIC, 1, Some(&[1_000, 2_000]));
     returning.await.unwrap();

@@ -14,7 +14,8 @@ impl TieredSite {
     /// Reads all partitions with one consumer that pauses after each fetch. Returns the bytes.
     async fn replay(&self, partitions: i32, bytes_max: i32, pause: Duration) -> usize {
         let mut positions: Vec<_> = (0..partitions).map(|index| (index, 0)).collect();
-        let (end, mut served) = (self.offset(LATEST).await, 0);
+        let end = self.offset(LATEST).await;
+        let mut served = 0;
         while !positions.is_empty() {
             let reads = self.read_committed(&positions, bytes_max).await;
             for ((_, position), read) in positions.iter_mut().zip(reads) {

@@ -39,7 +39,8 @@ impl SourceLog {
     }
 
     fn write(&mut self, producer: Option<i64>) {
-        let (mut builder, records) = (BatchBuilder::new(Codec::None), 1 + below(3));
+        let mut builder = BatchBuilder::new(Codec::None);
+        let records = 1 + below(3);
         if let Some(id) = producer {
             builder.set_producer(ProducerId(id), ProducerEpoch(0), 0);
             builder.set_transactional();
@@ -89,7 +90,8 @@ struct Twins {
 impl Twins {
     async fn start(world: &World) -> Twins {
         let tiered = TieredSite::start(world, |config| config.tiering.object_bytes = 4 << 10).await;
-        let (plain, forever) = (Site::start(world, 1).await, ("retention.ms", "-1"));
+        let plain = Site::start(world, 1).await;
+        let forever = ("retention.ms", "-1");
         tiered
             .create(SOURCE, 1, &[TIERED, NOTHING_LOCAL, forever])
             .await;
@@ -121,7 +123,8 @@ impl Twins {
     }
 
     async fn compare(&self, log: &SourceLog) {
-        let ([tiered, plain], read_before) = (self.both(), self.tiered.store.state().read_bytes);
+        let [tiered, plain] = self.both();
+        let read_before = self.tiered.store.state().read_bytes;
         let start = plain.offset(EARLIEST).await;
         for offset in start - 1..=log.end + 1 {
             assert_eq!(
@@ -161,12 +164,10 @@ async fn first_batch(site: &Site, offset: i64) -> Result<Option<(i64, u32, bool)
     let (records, aborted) =
         patiently(async || site.read_committed(&[(0, offset)], 3_000).await.remove(0)).await?;
     Ok(Batches::new(&records).flatten().next().map(|batch| {
-        let (base, producer) = (
-            batch.base_offset().0,
-            batch
-                .producer_id()
-                .filter(|_| !batch.attributes().is_control()),
-        );
+        let base = batch.base_offset().0;
+        let producer = batch
+            .producer_id()
+            .filter(|_| !batch.attributes().is_control());
         (
             base,
             batch.crc(),
@@ -204,7 +205,8 @@ async fn epoch_end(site: &Site, leader_epoch: i32) -> (i32, i64) {
 }
 
 async fn twins(world: World) {
-    let (twins, mut log) = (Twins::start(&world).await, SourceLog::default());
+    let twins = Twins::start(&world).await;
+    let mut log = SourceLog::default();
     for _ in 0..8 {
         log.grow(40);
         twins.copy(&log).await;
@@ -238,11 +240,13 @@ fn a_tiered_topic_answers_as_its_twin() {
 
 /// The source aborts a transaction that this cluster has committed and uploaded.
 async fn failback(world: World) {
-    let (twins, mut log) = (Twins::start(&world).await, SourceLog::default());
+    let twins = Twins::start(&world).await;
+    let mut log = SourceLog::default();
     log.grow(30);
     log.write(Some(9));
     log.grow(10);
-    let (mut other, fork) = (log.clone(), Offset(log.end));
+    let mut other = log.clone();
+    let fork = Offset(log.end);
     for (log, kind, more) in [
         (&mut log, ControlKind::Commit, below(300)),
         (&mut other, ControlKind::Abort, 20),

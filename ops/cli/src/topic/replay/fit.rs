@@ -24,7 +24,8 @@ pub(super) struct TargetFit<'a> {
 impl TargetFit<'_> {
     /// The size of compressed records is not known before they are sent.
     pub(super) fn check_records(&self, is_compressed: bool) -> Result<(), CliError> {
-        let (name, bytes_max) = (self.name, self.settings.batch_bytes_max());
+        let name = self.name;
+        let bytes_max = self.settings.batch_bytes_max();
         let largest = self.facts.largest.as_ref();
         let why = if self.settings.condition_mode() == Some(ConditionMode::Required) {
             format!(

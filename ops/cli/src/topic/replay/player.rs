@@ -131,7 +131,8 @@ impl<'a> Player<'a> {
         stop: &Arc<AtomicBool>,
     ) -> ReplayOutcome {
         let (chunks, arrivals) = mpsc::sync_channel(CHUNKS_MAX);
-        let ((filling, filled), shared) = (mpsc::channel(), Arc::clone(stop));
+        let (filling, filled) = mpsc::channel();
+        let shared = Arc::clone(stop);
         let reading = std::thread::spawn(move || {
             read_ahead(&recording, &mut reader, &shared, &chunks, filling)
         });
@@ -214,7 +215,8 @@ impl<'a> Player<'a> {
         record: &MergedRecord<CopiedRecord>,
         due: Duration,
     ) -> Result<(), DeliveryStop> {
-        let (copy, target) = (&record.kept, &self.targets[record.source]);
+        let copy = &record.kept;
+        let target = &self.targets[record.source];
         let timestamp = match self.flags.timestamps {
             ReplayTimestamps::Keep => copy.timestamp,
             ReplayTimestamps::Shift if self.flags.speed.is_infinite() => ago(0),
@@ -286,7 +288,8 @@ fn read_ahead(
         }
         sent => sent.is_ok(),
     };
-    let (mut chunk, mut bytes) = (Vec::new(), 0);
+    let mut chunk = Vec::new();
+    let mut bytes = 0;
     let read = recording.read(
         client,
         stop,

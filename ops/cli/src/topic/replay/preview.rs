@@ -165,7 +165,8 @@ impl Preview {
             ms @ ..1_000 => format!("in {ms}ms"),
             ms => format!("in {}", duration(ms)),
         };
-        let (records, size) = (count(self.records, "record"), bytes(self.bytes));
+        let records = count(self.records, "record");
+        let size = bytes(self.bytes);
         format!("{verb} {records}, {size}, {pace}")
     }
 

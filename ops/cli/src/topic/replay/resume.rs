@@ -82,7 +82,8 @@ impl WrittenPart {
                 logs.len()
             )));
         }
-        let (hasher, mut digests) = (RandomState::new(), Digests::new());
+        let hasher = RandomState::new();
+        let mut digests = Digests::new();
         for ((one, log), start) in logs.iter().zip(starts) {
             if !(log.start..=log.end).contains(&start) {
                 return Err(differs(one));
@@ -109,7 +110,8 @@ impl WrittenPart {
         client: &mut Client,
         targets: &[TopicPartition],
     ) -> Result<(), CliError> {
-        let (mut expected, mut left) = (Digests::new(), self.records());
+        let mut expected = Digests::new();
+        let mut left = self.records();
         let mut starts: Vec<_> = recording.ranges.iter().map(|(_, it)| it.start).collect();
         recording.read(
             client,

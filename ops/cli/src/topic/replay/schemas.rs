@@ -87,7 +87,8 @@ impl SchemaCheck<'_> {
         source: &TopicContext,
         target: &TopicContext,
     ) -> Result<(), CliError> {
-        let (source_prefix, target_prefix) = (source.prefix()?, target.prefix()?);
+        let source_prefix = source.prefix()?;
+        let target_prefix = target.prefix()?;
         if self.has_one_registry && source_prefix == target_prefix {
             return Ok(());
         }

@@ -216,7 +216,8 @@ impl ReplayTargets {
         };
         new.configs.push((RETENTION.to_owned(), ms.to_string()));
         topics::create(client, new, true).map(drop).map_err(|error| {
-            let (name, why) = (&new.name, CliError::from(error));
+            let name = &new.name;
+            let why = CliError::from(error);
             CliError::Refused(format!(
                 "the timestamps cannot be kept: the target {name} needs {RETENTION}={ms} for them: {why}"
             ))

@@ -68,7 +68,8 @@ impl ReadCursor {
     pub(super) fn pass(&self, next: Offset, is_new_topic: bool) -> bool {
         let was_settled = is_new_topic || self.is_settled();
         // After a cut, a rewind must not jump over the new records.
-        let (is_back, has_passed) = (is_new_topic || next < self.taken(), self.take(next));
+        let is_back = is_new_topic || next < self.taken();
+        let has_passed = self.take(next);
         if has_passed && is_back {
             self.behind_record.store(u64::MAX, Release);
         }
@@ -97,7 +98,8 @@ impl ReadCursor {
     /// Settles at a position that was committed, if it is one of this cursor's topic and history.
     pub(super) fn settle_at(&self, at: &Bookmark) -> bool {
         let epochs = lock(&self.epochs);
-        let (own, taken) = (epochs.at(at.offset()), self.taken());
+        let own = epochs.at(at.offset());
+        let taken = self.taken();
         let epochs_differ = own
             .leader_epoch()
             .zip(at.leader_epoch())

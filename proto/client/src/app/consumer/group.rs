@@ -281,7 +281,8 @@ impl GroupPart {
 
     /// Gives all partitions up, so that others take over.
     fn drop_out(&mut self, reading: &mut Reading, presence: Presence) {
-        let (partitions, mut turn) = (reading.own(), self.hub.network.turn());
+        let partitions = reading.own();
+        let mut turn = self.hub.network.turn();
         reading.hold_only(&partitions, true);
         if self.committing.is_none() {
             // The others read these records again if this fails.

@@ -192,7 +192,8 @@ impl Reading {
     /// Stops the partitions that are `leaving`, and lets others go on that the group has changed
     /// its mind about. Returns whether any is to be given up, or still stopped.
     pub(super) fn hold_only(&mut self, leaving: &[TopicPartition], keeps_others: bool) -> bool {
-        let (mut changed, mut is_held) = (Vec::new(), !leaving.is_empty());
+        let mut changed = Vec::new();
+        let mut is_held = !leaving.is_empty();
         for (partition, own) in &mut self.partitions {
             let was_leaving = own.is_leaving;
             own.is_leaving = leaving.binary_search(partition).is_ok()

@@ -104,7 +104,8 @@ impl Taker {
                 self.note(&event);
                 return Poll::Ready(Ok(ConsumerItem::Event(event)));
             }
-            let (was_full, item) = (inbox.bytes >= hub.ahead_bytes_max, inbox.pop());
+            let was_full = inbox.bytes >= hub.ahead_bytes_max;
+            let item = inbox.pop();
             if was_full && inbox.bytes < hub.ahead_bytes_max {
                 hub.wake.notify_one();
             }
@@ -175,7 +176,8 @@ impl OpenChunk {
     /// lock.
     #[inline]
     fn take(&mut self) -> Poll<Option<ConsumedRecord>> {
-        let (chunk, index) = (&self.chunk, self.next);
+        let chunk = &self.chunk;
+        let index = self.next;
         if self.is_new {
             if self.cursor.is_closed() {
                 return Poll::Ready(None);
@@ -217,7 +219,9 @@ mod tests {
     fn open_chunk() -> OpenChunk {
         let mut chunk = Chunk::new(TopicPartition::new("t", 0), None);
         for offset in (10..1_010).map(Offset) {
-            let (key, value, headers) = (None, Some(&b"v"[..]), Headers::default());
+            let key = None;
+            let value = Some(&b"v"[..]);
+            let headers = Headers::default();
             chunk.push(&Record {
                 offset,
                 offset_delta: 0,
@@ -238,7 +242,8 @@ mod tests {
 
     #[test]
     fn taking_a_record_allocates_nothing() {
-        let (mut open, mut count) = (open_chunk(), 0);
+        let mut open = open_chunk();
+        let mut count = 0;
         let allocations = allocation_counter::measure(|| {
             while let Poll::Ready(Some(record)) = open.take() {
                 count += record.value().unwrap().len();

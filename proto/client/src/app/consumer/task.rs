@@ -141,7 +141,8 @@ impl ConsumerTask {
     fn bounds(&self) -> FetchBounds {
         // All answers together then hold about as much as the inbox.
         let share = self.hub.ahead_bytes_max / self.fetcher.source_count().max(1);
-        let (share, own) = (share.max(FETCH_BYTES_MIN), self.hub.options.fetch);
+        let share = share.max(FETCH_BYTES_MIN);
+        let own = self.hub.options.fetch;
         FetchBounds {
             bytes_max: own.bytes_max.min(i32::try_from(share).unwrap_or(i32::MAX)),
             // Without a wait, the task would ask an idle broker in a loop.
@@ -155,7 +156,8 @@ impl ConsumerTask {
         let room_max = usize::try_from(self.bounds().bytes_max)
             .unwrap_or(0)
             .max(FETCH_BYTES_MIN);
-        let (mut last, mut room) = (None, 0);
+        let mut last = None;
+        let mut room = 0;
         let state = (&mut reading.positions, &mut reading.router);
         let ended = self.fetcher.take_answers(state, &mut |core, part| {
             let FetchedPart {
@@ -172,14 +174,13 @@ impl ConsumerTask {
                 .partitions
                 .get_mut(partition)
                 .expect("it was still asked for");
-            let (before, mut outcome) = (core.position(partition), Ok(0));
+            let before = core.position(partition);
+            let mut outcome = Ok(0);
             if data.map_or(own.reported_end == before, |_| room == 0) {
                 return Ok(());
             }
-            let (mut chunk, mut bytes) = (
-                Chunk::new(partition.clone(), Some(Arc::clone(reply))),
-                size_of::<Chunk>(),
-            );
+            let mut chunk = Chunk::new(partition.clone(), Some(Arc::clone(reply)));
+            let mut bytes = size_of::<Chunk>();
             if let Some(data) = data {
                 outcome = take_records(core, (partition, data), |_, record| {
                     chunk.push(record);
@@ -244,10 +245,8 @@ impl ConsumerTask {
             (Some(end), None, _) => own.cursor = Some(ReadCursor::at(end)),
             // The application gets there after the records that it has not taken yet.
             (end, Some(cursor), _) => {
-                let (chunk, bytes) = (
-                    Chunk::new(partition, None).ending_at(end),
-                    size_of::<Chunk>(),
-                );
+                let chunk = Chunk::new(partition, None).ending_at(end);
+                let bytes = size_of::<Chunk>();
                 lock(&self.hub.inbox).push(Ok(ReadyChunk {
                     chunk,
                     cursor,
@@ -303,10 +302,8 @@ impl ConsumerTask {
                     .topic(&partition.topic)
                     .map_or(0, |it| it.partitions.len());
                 if count > 0 && reading.router.partition(partition).is_none() {
-                    let (code, why) = (
-                        ErrorCode::UnknownTopicOrPartition,
-                        format!("use 0 to {}", count - 1),
-                    );
+                    let code = ErrorCode::UnknownTopicOrPartition;
+                    let why = format!("use 0 to {}", count - 1);
                     self.hub
                         .report(ClientError::refused(partition.to_string(), code, why));
                 }

@@ -148,10 +148,8 @@ impl Intake {
     pub(super) fn end_batches(&mut self) {
         self.outbox.release();
         for (delivery, message) in self.outbox.ended.drain(..) {
-            let (partition, records) = (
-                delivery.partition,
-                u64::from(delivery.record_count.unsigned_abs()),
-            );
+            let partition = delivery.partition;
+            let records = u64::from(delivery.record_count.unsigned_abs());
             let result = delivery.result.map_err(|error| BatchFailure {
                 partition,
                 error,

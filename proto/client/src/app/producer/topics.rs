@@ -90,7 +90,9 @@ impl TopicTable {
     ) -> Result<bool, ClientError> {
         let name = record.topic;
         let Some(search) = self.searches.get_mut(name) else {
-            let (began_ms, asked_ms, refusal) = (now_ms, now_ms, None);
+            let began_ms = now_ms;
+            let asked_ms = now_ms;
+            let refusal = None;
             let has_room = self.searches.len() < SEARCHES_MAX;
             self.searches.extend(has_room.then(|| {
                 (

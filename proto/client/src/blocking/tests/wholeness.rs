@@ -22,7 +22,8 @@ type FetchAnswer = Result<(&'static [i64], i64), ErrorCode>;
 /// A client of a leader of `t-0` that gives these answers in turn.
 fn leader(offsets: Vec<Result<i64, ErrorCode>>, fetches: Vec<FetchAnswer>) -> Client {
     let (listener, address) = listen();
-    let (mut offsets, mut fetches) = (offsets.into_iter(), fetches.into_iter());
+    let mut offsets = offsets.into_iter();
+    let mut fetches = fetches.into_iter();
     let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
         ApiKey::ApiVersions => versions(header),
         ApiKey::Metadata => metadata(header, &[address], 1, 0),
@@ -151,7 +152,8 @@ fn each_partition_is_found_or_named() {
 /// Broker 1 leads partition 0 of the groups. `second` gives the leader and the epoch of partition 1
 /// after a number of listings. Each listing has a group of its own.
 fn coordinator(second: fn(i32) -> (i32, i32)) -> Client {
-    let ((listener, address), mut listings) = (listen(), 0);
+    let (listener, address) = listen();
+    let mut listings = 0;
     let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
         ApiKey::ApiVersions => versions(header),
         ApiKey::Metadata => {

@@ -36,7 +36,9 @@ pub(super) fn unless_refused<T>(
     };
     attempt().inspect_err(|error| {
         if error.cause == Cause::WrongKey {
-            let (mut all, error, at) = (refused(), error.clone(), Instant::now());
+            let mut all = refused();
+            let error = error.clone();
+            let at = Instant::now();
             if all.len() == KEYS_MAX {
                 all.pop_first();
             }

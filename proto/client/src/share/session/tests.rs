@@ -21,7 +21,8 @@ fn read(
     acquired: &[OffsetRun<i16>],
     how: Option<Acknowledgement>,
 ) -> Option<Vec<(i64, i16)>> {
-    let (mut seen, mut scratch) = (Vec::new(), Vec::new());
+    let mut seen = Vec::new();
+    let mut scratch = Vec::new();
     let outcome = session.read(
         KEY,
         (bytes, acquired.to_vec()),
@@ -36,7 +37,8 @@ fn read(
 
 #[test]
 fn only_acquired_records_are_handed_on_and_offsets_without_records_are_gaps() {
-    let (mut session, bytes) = (ShareSession::default(), [batch(0, 4), batch(6, 1)].concat());
+    let mut session = ShareSession::default();
+    let bytes = [batch(0, 4), batch(6, 1)].concat();
     let seen = read(&mut session, &bytes, &[(3, 8, 1), (1, 1, 2)], Some(Accept));
     assert_eq!(seen.unwrap(), [(1, 2), (3, 1), (6, 1)]);
     assert_eq!(
@@ -50,7 +52,8 @@ fn only_acquired_records_are_handed_on_and_offsets_without_records_are_gaps() {
 
 #[test]
 fn the_records_of_a_damaged_batch_are_released() {
-    let (mut session, mut bytes) = (ShareSession::default(), [batch(0, 2), batch(2, 2)].concat());
+    let mut session = ShareSession::default();
+    let mut bytes = [batch(0, 2), batch(2, 2)].concat();
     *bytes.last_mut().unwrap() ^= 1;
     assert_eq!(read(&mut session, &bytes, &[(0, 3, 1)], Some(Accept)), None);
     assert_eq!(session.begin().1[&KEY], [(0, 1, 1), (2, 3, 2)]);
@@ -74,7 +77,8 @@ fn held_records_are_settled_once_in_any_order_and_no_fetch_renews() {
 
 #[test]
 fn a_fetch_names_only_what_has_changed() {
-    let (mut session, other) = (ShareSession::default(), (TopicId::ZERO, 1));
+    let mut session = ShareSession::default();
+    let other = (TopicId::ZERO, 1);
     for (key, expected) in [(KEY, (0, 1, 0)), (KEY, (1, 0, 0)), (other, (2, 1, 1))] {
         let sent = session.fetch(&[key].into(), &ShareConfig::default());
         assert_eq!(

@@ -221,7 +221,8 @@ fn a_replaced_file_is_the_old_or_the_new_one() {
         disk.rename(Path::new("/a.new"), Path::new("/a")).unwrap();
     };
     let state = |disk: &FileSystem| (held(disk, "/a"), held(disk, "/a.new"));
-    let (old, new) = (Some(vec![1; 10]), Some(vec![2; 10]));
+    let old = Some(vec![1; 10]);
+    let new = Some(vec![2; 10]);
     assert_eq!(
         outcomes(made, state),
         set([(old, new.clone()), (new, None)])
@@ -254,7 +255,8 @@ fn a_full_disk_refuses_growth_and_takes_overwrites() {
     disk.create_dir_all(Path::new("/one")).unwrap();
     disk.create_dir_all(Path::new("/two")).unwrap();
     disk.set_capacity(Path::new("/one"), Some(5 * 4_096));
-    let (a, b) = (file(&mut disk, "/one/a"), file(&mut disk, "/one/b"));
+    let a = file(&mut disk, "/one/a");
+    let b = file(&mut disk, "/one/b");
     assert_eq!(disk.write(a, 0, &[1; 5_000]).unwrap(), 5_000);
     assert_eq!(disk.space(Path::new("/one")).unwrap(), (20_480, 12_288));
     assert!(disk.space(Path::new("/two")).unwrap().1 > 1 << 39);

@@ -170,7 +170,8 @@ impl Reference {
 
     fn step(&mut self, disk: &mut FileSystem, draw: &mut dyn FnMut(u64) -> u64) {
         let mut pick = || NAMES[usize::try_from(draw(NAMES.len() as u64)).unwrap()];
-        let (name, other) = (pick(), pick());
+        let name = pick();
+        let other = pick();
         match draw(12) {
             0..5 => {
                 let node = self.open(disk, name);
@@ -250,7 +251,8 @@ impl File {
         let len = held.len() as u64;
         let lens = self.len.allowed();
         if after_power {
-            let (least, most) = (*lens.first().unwrap(), *lens.last().unwrap());
+            let least = *lens.first().unwrap();
+            let most = *lens.last().unwrap();
             assert!(
                 (least..=most).contains(&len),
                 "{what}: {len} bytes of {lens:?}"

@@ -109,7 +109,8 @@ fn faults_strike_below_their_path_and_are_noted() {
                 let path = std::path::Path::new(name);
                 files.push(File::open(path, CREATE).await.unwrap());
             }
-            let (bad, good) = (&files[0], &files[1]);
+            let bad = &files[0];
+            let good = &files[1];
             faults.fail_writes("/data/bad", 1_000_000);
             assert!(bad.write_at(0, &bytes(1, 4_096)).await.is_err());
             good.write_at(0, &bytes(1, 4_096)).await.unwrap();
@@ -236,10 +237,8 @@ fn a_misdirected_write_damages_exactly_one_other_place() {
                 faults.misdirect_writes(DATA, 1);
                 files[0].write_at(4_096, &bytes(2, 4_096)).await.unwrap();
                 files[0].write_at(16_384, &bytes(3, 4_096)).await.unwrap();
-                let (a, b) = (
-                    faults.read("/data/a").unwrap(),
-                    faults.read("/data/b").unwrap(),
-                );
+                let a = faults.read("/data/a").unwrap();
+                let b = faults.read("/data/b").unwrap();
                 assert_eq!((a.len(), b.len()), (20_480, 16_384));
                 assert_eq!((a[4_096], a[16_384]), (1, 3));
                 let twos = |bytes: Vec<u8>| bytes.into_iter().filter(|byte| *byte == 2).count();

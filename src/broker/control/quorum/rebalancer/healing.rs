@@ -95,7 +95,8 @@ impl Healer {
         // Those on their way to the dead node hold the places of all others.
         planned.sort_by_key(|it| !super::is_moving(image, it.key));
         self.waiting = planned.into();
-        let (replicas, partitions) = (lost.len(), self.waiting.len());
+        let replicas = lost.len();
+        let partitions = self.waiting.len();
         if partitions > 0 {
             tracing::warn!(
                 partitions,

@@ -79,7 +79,8 @@ impl<'a> ImageLayout<'a> {
     ) {
         let cores = image.registration(node).map(|it| it.cores.min(it.lanes));
         let cores = usize::from(cores.unwrap_or(1).max(1));
-        let (mut disks, mut sites) = (Vec::new(), Vec::new());
+        let mut disks = Vec::new();
+        let mut sites = Vec::new();
         for lane in (0_u16..).take(image.lane_partitions(node).len().max(1)) {
             let mut site = Site::on(self.nodes.len(), usize::from(lane) % cores);
             if let Some(usage) = usage {

@@ -152,7 +152,8 @@ fn frames_keep_their_bytes_and_no_bytes_are_too_much_for_their_decoders() {
         assert_golden(name, &body, golden);
         samples.push(body);
     }
-    let (forwarded, image) = (ForwardedCommands::new(), Image::default());
+    let forwarded = ForwardedCommands::new();
+    let image = Image::default();
     streambus_shards::sim::mutated(&samples, |body| {
         let mut bytes = Bytes(body);
         let _ = (Grant::take(&mut bytes), QuorumState::take(&mut bytes));

@@ -25,10 +25,12 @@ pub(super) async fn session_request(request: &FetchRequest<'_>, version: i16) ->
             TopicRef::Name(name.into())
         }
     };
-    let (mut steps, mut wanted) = (Steps::default(), Vec::new());
+    let mut steps = Steps::default();
+    let mut wanted = Vec::new();
     for topic in &request.topics {
         steps.next().await;
-        let (topic_ref, mut left) = (name(&topic.topic, topic.topic_id), topic.partitions.iter());
+        let topic_ref = name(&topic.topic, topic.topic_id);
+        let mut left = topic.partitions.iter();
         // The request's memory is charged for each of these entries.
         wanted.reserve(left.len());
         while left.len() > 0 {
@@ -84,7 +86,8 @@ async fn has_repeats(wanted: &[ReadPosition], steps: &mut Steps) -> bool {
 }
 
 async fn without_repeats(named: Vec<ReadPosition>, steps: &mut Steps) -> Vec<ReadPosition> {
-    let (mut wanted, mut places) = (Vec::new(), FxHashMap::default());
+    let mut wanted = Vec::new();
+    let mut places = FxHashMap::default();
     for partition in named {
         steps.next().await;
         let place = *places.entry(partition.name()).or_insert(wanted.len());

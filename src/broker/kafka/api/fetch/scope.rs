@@ -120,7 +120,8 @@ impl FetchScope {
             return self.plan;
         }
         let most = call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-        let (mut watched, mut steps) = (Vec::new(), Steps::default());
+        let mut watched = Vec::new();
+        let mut steps = Steps::default();
         for ((one, key), outcome) in self.plan.wanted.iter().zip(keys).zip(outcomes) {
             steps.next().await;
             let ends = [outcome.high_watermark, outcome.last_stable_offset];

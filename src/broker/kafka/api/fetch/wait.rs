@@ -77,7 +77,6 @@ mod tests {
     use super::*;
 
     #[test]
-    #[expect(clippy::too_many_lines, reason = "a table of cases")]
     fn a_fetch_waits_only_for_what_can_come() {
         // Proves when a fetch is ready. Each case has `min_bytes`, the response limit, and for each
         // partition its bytes, its limit and the reason why the read ended.

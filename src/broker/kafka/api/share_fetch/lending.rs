@@ -40,10 +40,8 @@ pub(super) async fn attempt(
     let lent = entries
         .iter()
         .filter(|entry| !entry.outcome.acquired.is_empty());
-    let (first, records) = (
-        lent.clone().next(),
-        lent.clone().map(|entry| entry.outcome.count()).sum(),
-    );
+    let first = lent.clone().next();
+    let records = lent.clone().map(|entry| entry.outcome.count()).sum();
     session
         .served_last
         .update(|last| first.map(|entry| entry.key).or(last));
@@ -66,8 +64,10 @@ async fn allowed(
     request: &ShareRequest,
     (deadline, lock): (Instant, Duration),
 ) -> Result<ShareDemand, Option<Holdback>> {
-    let (mut demand, has_quota) = (request.demand, call.fetch_bytes_max() < usize::MAX);
-    let (poll, brokers) = (demand.records_max, demand.brokers);
+    let mut demand = request.demand;
+    let has_quota = call.fetch_bytes_max() < usize::MAX;
+    let poll = demand.records_max;
+    let brokers = demand.brokers;
     let must_claim = !demand.takes_turns && session.loans.must_claim(poll, brokers, lock);
     if !must_claim && !has_quota {
         return Ok(demand);

@@ -64,7 +64,8 @@ macro_rules! common_fields {
                 for batch in &one.acknowledgement_batches {
                     $steps.next().await;
                     let offsets = (batch.first_offset, batch.last_offset);
-                    let (types, may_renew) = (&batch.acknowledge_types, $request.is_renew_ack);
+                    let types = &batch.acknowledge_types;
+                    let may_renew = $request.is_renew_ack;
                     *all = all
                         .take()
                         .and_then(|all| extended(all, offsets, types, may_renew));
@@ -102,9 +103,8 @@ impl ShareRequest {
                 }));
         }
         if !request.is_renew_ack && own.epoch != CLOSE {
-            let (limits, number) = (&call.config().limits, |value: i32| {
-                usize::try_from(value).unwrap_or(0)
-            });
+            let limits = &call.config().limits;
+            let number = |value: i32| usize::try_from(value).unwrap_or(0);
             own.demand = ShareDemand {
                 records_max: request.max_records.max(0).into(),
                 is_strict: request.share_acquire_mode == RECORD_LIMIT,

@@ -23,13 +23,15 @@ pub(super) type ShareResult = Result<(Vec<ShareEntry>, i32), Refusal>;
 /// Builds the fields that both responses have. `$partition` makes the others of a partition.
 macro_rules! response {
     ($call:ident, $result:ident, $module:ident::{$response:ident, $topic:ident}, $partition:expr) => {{
-        let (mut response, mut leaders) = ($module::$response::default(), Leaders::new($call));
+        let mut response = $module::$response::default();
+        let mut leaders = Leaders::new($call);
         let (mut entries, lock_ms) = $result.unwrap_or_else(|refusal| {
             response.error_code = refusal.code.into();
             response.error_message = Some(refusal.message.into());
             (Vec::new(), 0)
         });
-        let (flexible_from, mut steps) = ($module::$response::FLEXIBLE_FROM, Steps::default());
+        let flexible_from = $module::$response::FLEXIBLE_FROM;
+        let mut steps = Steps::default();
         let mut topics = ArrayBuilder::new($call.version, flexible_from);
         for same in entries.chunk_by_mut(|left, right| left.key.topic == right.key.topic) {
             let topic_id = same[0].key.topic;

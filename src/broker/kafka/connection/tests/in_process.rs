@@ -29,7 +29,8 @@ fn open(entry: &InProcessEntry, host: &str, port: u16) -> Option<io::Result<Box<
 }
 
 async fn connected(address: SocketAddr) -> (Rc<Broker>, Arc<InProcessEntry>, Box<dyn Channel>) {
-    let ((broker, _), entry) = (serving(address).await, entry());
+    let (broker, _) = serving(address).await;
+    let entry = entry();
     spawn(Arc::clone(&entry).accept(Rc::clone(&broker), plan(address))).detach();
     let channel = open(&entry, THIS_NODE, 0).unwrap().unwrap();
     (broker, entry, channel)
@@ -45,7 +46,8 @@ async fn write_all(channel: &mut dyn Channel, mut bytes: &[u8]) -> io::Result<()
 
 /// `None` if the connection ends first.
 async fn read_exact(channel: &mut dyn Channel, length: usize) -> Option<Vec<u8>> {
-    let (mut bytes, mut read) = (vec![0; length], 0);
+    let mut bytes = vec![0; length];
+    let mut read = 0;
     while read < length {
         let count = poll_fn(|cx| channel.poll_read(cx, &mut bytes[read..])).await;
         read += count.ok().filter(|count| *count > 0)?;
@@ -88,7 +90,8 @@ fn a_service_does_not_wait_for_the_turn() {
     // The request that has the turn may wait for the service.
     simulated(|_, address| async move {
         let (broker, entry, _) = connected(address).await;
-        let (in_flight, mut turn) = (&broker.in_flight, broker.in_flight.charge(0));
+        let in_flight = &broker.in_flight;
+        let mut turn = broker.in_flight.charge(0);
         assert!(in_flight.try_grow(&mut turn, 1 << 20, Claimant::Large));
         let caller = Caller {
             principal: Principal::service("registry"),
@@ -129,7 +132,8 @@ fn a_service_has_the_limits_of_any_client() {
 #[test]
 fn the_entry_leads_only_to_cores_of_this_node_that_serve() {
     simulated(|_, address| async move {
-        let ((broker, _), entry) = (serving(address).await, entry());
+        let (broker, _) = serving(address).await;
+        let entry = entry();
         let opens = |host, port| open(&entry, host, port).map(|opened| opened.is_ok());
         assert_eq!(opens(THIS_NODE, 0), Some(false), "before the start");
         let accepting = Arc::clone(&entry).accept(broker, plan(address));

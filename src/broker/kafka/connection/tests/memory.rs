@@ -79,7 +79,8 @@ fn half_read_requests_that_each_exceed_the_limit_all_finish() {
     simulated(|_, address| async move {
         let (broker, _) = serving(address).await;
         let client = move || async move {
-            let (request, half) = (large(), READ_BYTES + 1);
+            let request = large();
+            let half = READ_BYTES + 1;
             let stream = sent(address, request.slice(0..half)).await;
             sleep(Duration::from_secs(10)).await;
             let rest = request.slice(half..request.len());

@@ -154,7 +154,8 @@ fn a_compacted_replica_that_may_be_old_stays_only_if_it_gets_every_later_record(
     for (hole, sent, high_watermark, stays) in rows {
         on_a_core(move |shard| async move {
             let follower = Follower::new(shard).await;
-            let (shard, key) = (&follower.shard, follower.key);
+            let shard = &follower.shard;
+            let key = follower.key;
             let configs = [("cleanup.policy".into(), "compact".into())].into();
             let id = key.topic;
             absorb(shard, Change::TopicConfigsSet { id, configs });

@@ -33,7 +33,8 @@ impl FollowerSide {
         }
         self.abandon_recopy(&mut hosted, key);
         hosted.life.go_to(FetchStep::BackingOff);
-        let (follower, source) = (Rc::clone(self), source.clone());
+        let follower = Rc::clone(self);
+        let source = source.clone();
         spawn(async move {
             // Without a head that reaches so far, the metadata of this node are behind.
             let stored = match &tier {

@@ -299,7 +299,8 @@ fn mounted_routes_are_served_with_the_errors_of_the_server() {
 
 #[test]
 fn a_panic_fails_one_call_and_its_text_stays_in_the_log() {
-    let (metrics, address) = (Registry::new(), ([127, 0, 0, 1], 0).into());
+    let metrics = Registry::new();
+    let address = ([127, 0, 0, 1], 0).into();
     let check = async |uri: axum::http::Uri| assert_eq!(uri.query(), None, "secret");
     let routes = Router::new().route("/", axum::routing::get(check));
     let ops = serve_apart(&metrics, "test", address, routes, None, 8).unwrap();
@@ -318,7 +319,8 @@ fn a_panic_fails_one_call_and_its_text_stays_in_the_log() {
 
 #[test]
 fn a_probe_gets_through_a_port_that_is_full_of_calls_and_of_silent_clients() {
-    let ((stopper, stop), (begins, begun)) = (stop_pair(), std::sync::mpsc::channel());
+    let (stopper, stop) = stop_pair();
+    let (begins, begun) = std::sync::mpsc::channel();
     let slow = async move || {
         begins.send(()).unwrap();
         stop.wait().await;

@@ -62,8 +62,10 @@ pub(super) fn within<'n>(
 impl Coverage {
     /// For a deny, `allowed` has the scopes of all copied allows.
     pub(super) fn narrow(&self, acl: &Acl, allowed: &BTreeSet<Scope>) -> Narrowed {
-        let (own, denies) = (scope_of(acl), acl.permission == Permission::Deny);
-        let (mut found, mut narrowed) = (BTreeSet::new(), Narrowed::default());
+        let own = scope_of(acl);
+        let denies = acl.permission == Permission::Deny;
+        let mut found = BTreeSet::new();
+        let mut narrowed = Narrowed::default();
         for (selected, is_exact) in &self.selected {
             let Some(scope) = own.meet(selected) else {
                 continue;
@@ -160,10 +162,8 @@ mod tests {
                     present: with(1).filter(|name| selects(name)).collect(),
                     foreign: with(2).collect(),
                 };
-                let (allow, deny) = (
-                    acl(Permission::Allow, rules[world % 5]),
-                    acl(Permission::Deny, rules[world / 5 % 5]),
-                );
+                let allow = acl(Permission::Allow, rules[world % 5]);
+                let deny = acl(Permission::Deny, rules[world / 5 % 5]);
                 let allowed = coverage.narrow(&allow, &BTreeSet::new());
                 let denied = coverage.narrow(&deny, &allowed.scopes.iter().cloned().collect());
                 for name in NAMES {
