@@ -3,11 +3,14 @@
 use std::io::{Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
+use std::process::Stdio;
 use std::time::Duration;
 
 use streambus_client::blocking::{Client, ClientConfig};
 use streambus_client::request::encode;
+use streambus_harness::http::Http;
 use streambus_harness::metrics::{counter, scrape};
+use streambus_harness::site::Site;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
 use streambus_proto::messages::{Message, ProduceRequest, ProduceResponse};
@@ -15,7 +18,10 @@ use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::{Reader, Records};
 use streambus_shards::wall_ms;
 
+use crate::PROGRAM;
+use crate::overload::{FETCH, greedy};
 use crate::process::{Broker, eventually, peak_resident, resident, resident_data};
+use crate::wire::Wire;
 
 const MEMORY_BYTES: u64 = 256 << 20;
 const PARTITIONS: i32 = 10;
@@ -133,4 +139,39 @@ fn what_can_never_fit_is_refused_with_the_remedy() {
         message.contains("limits.decompressed_bytes_max"),
         "{message}"
     );
+}
+
+#[test]
+fn a_share_consumer_waits_while_slow_readers_have_exhausted_the_memory() {
+    let site = Site::new(PROGRAM);
+    let settings =
+        "node.cores=1 limits.fetch_bytes_per_core_max=8MiB limits.write_timeout_ms=3600000";
+    let broker = site.start(0, settings);
+    let mut client = Client::connect(&broker.core.to_string(), ClientConfig::default()).unwrap();
+    client.create_topic("bulk", 1, 1).unwrap();
+    let large = request(&batch(Codec::None, wall_ms(), &vec![b'x'; 1_000_000]), 1);
+    assert_eq!(errors(broker.core, &large), Some(Vec::new()));
+    let command = |line: &str| format!("{line} -b {}", broker.core);
+    site.good(&command("group seek g --share --topic bulk --to start"));
+
+    let http = Http::to("http", &broker).outside_the_api();
+    let mut slow_readers = Vec::new();
+    eventually("the responses have exhausted their memory", || {
+        let mut wire = Wire::connect(broker.core);
+        for _ in 0..20 {
+            wire.send(&greedy("bulk", 1, 1, 0), FETCH).unwrap();
+        }
+        slow_readers.push(wire);
+        let stats = http.get("/debug/stats");
+        stats["cores"][0]["memory_bytes"]["responses"].as_u64() >= Some(16 << 20)
+    });
+    let mut consumer = site.command(&command(
+        "topic consume bulk --share-group g --follow -n 1 -f %o",
+    ));
+    let mut consumer = consumer.stdout(Stdio::piped()).spawn().unwrap();
+    std::thread::sleep(Duration::from_secs(3));
+    assert_eq!(consumer.try_wait().unwrap(), None, "it has got the record");
+    drop(slow_readers);
+    let printed = consumer.wait_with_output().unwrap().stdout;
+    assert_eq!(printed.trim_ascii(), b"0");
 }

@@ -169,6 +169,7 @@ async fn acquire(
                 match holdback {
                     None => Box::pin(wait(call, session, entries, demand, &mut deadline)).await,
                     Some(Holdback::Quota(pause)) => sleep(pause.min(deadline.since(began))).await,
+                    Some(Holdback::Memory) => sleep(RETRY_AFTER.min(deadline.since(began))).await,
                     Some(Holdback::Member(_)) => {}
                 }
             };

@@ -1,5 +1,5 @@
-//! Decides how many records one attempt of a fetch may get: by the quota, and by what the member
-//! holds at other brokers.
+//! Decides how many records one attempt of a fetch may get: by the core's memory, by the quota, and
+//! by what the member holds at other brokers.
 
 use std::time::Duration;
 
@@ -16,6 +16,8 @@ use crate::share_sessions::ShareSession;
 pub(super) enum Holdback {
     /// The byte quota is used up. The next attempt is due after this time.
     Quota(Duration),
+    /// The unsent responses of the core have exhausted their memory.
+    Memory,
     /// The member holds enough. The attempt has waited this long for a change.
     Member(Duration),
 }
@@ -69,7 +71,8 @@ async fn allowed(
     let poll = demand.records_max;
     let brokers = demand.brokers;
     let must_claim = !demand.takes_turns && session.loans.must_claim(poll, brokers, lock);
-    if !must_claim && !has_quota {
+    let is_exhausted = call.responses().is_exhausted();
+    if !must_claim && !has_quota && !is_exhausted {
         return Ok(demand);
     }
     exchange(call, session, entries, ShareDemand::default()).await;
@@ -80,6 +83,9 @@ async fn allowed(
     if waiting == 0 {
         session.held_back_since.set(None);
         return Err(None);
+    }
+    if is_exhausted {
+        return Err(Some(Holdback::Memory));
     }
     let check_quota = || {
         call.share_quota_pause(session)
