@@ -348,6 +348,7 @@ mod tests {
             memory: MemoryBudget {
                 reserve_bytes: 1 << 30,
                 lane_bytes: 7 << 29,
+                tier_bytes: 0,
                 client_bytes: 5 << 29,
             },
             memtables_kept_bytes: 100 << 20,

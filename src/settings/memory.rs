@@ -1,11 +1,12 @@
 //! Divides the memory of a node, once, at its start.
 //!
 //! The reserve, the connections and the lanes come first. The cores get equal shares of the rest,
-//! for the requests and responses of clients. A share becomes the values of limits that each core
-//! counts alone, so the data path shares no counter.
+//! for tiered storage and the requests and responses of clients. A share becomes the values of
+//! limits that each core counts alone, so the data path shares no counter.
 
 use crate::Config;
 use crate::limits::LimitsConfig;
+use crate::tiering::TieringConfig;
 
 /// One part in this many of the memory is for what no client may delay: replication, Raft, the
 /// metadata, and the services in this process.
@@ -20,6 +21,8 @@ pub const HEADROOM_PARTS: usize = 4;
 pub const RESPONSE_FACTOR: usize = 2;
 /// The smallest share of a core. The defaults leave this much of the 256 MiB that a core needs.
 const SHARE_BYTES_MIN: usize = 32 << 20;
+/// Tiered storage takes at most one part in this many of a core's share.
+const TIER_PARTS: usize = 4;
 /// What a request needs besides its one batch: a header, and the names of a topic and a client.
 const BESIDE_BATCH_BYTES: usize = 64 << 10;
 
@@ -30,6 +33,8 @@ pub struct MemoryBudget {
     pub reserve_bytes: usize,
     /// Memtables and caches.
     pub lane_bytes: usize,
+    /// The downloads and uploads of tiered storage.
+    pub tier_bytes: usize,
     /// Connections, requests and responses.
     pub client_bytes: usize,
 }
@@ -40,7 +45,8 @@ impl MemoryBudget {
     pub fn divide(
         config: &mut Config,
         memory_bytes: u64,
-        (cores, lanes): (usize, u16),
+        cores: usize,
+        lanes: u16,
     ) -> MemoryBudget {
         assert!(cores > 0, "a node has a core");
         config.storage.fit_memory(lanes, memory_bytes);
@@ -59,19 +65,54 @@ impl MemoryBudget {
         if memory > 0 {
             let rest = memory.saturating_sub(reserve_bytes + lane_bytes + connection_bytes);
             let share = (rest / cores).max(SHARE_BYTES_MIN);
+            fit_tiers(&mut config.tiering, share / TIER_PARTS);
+            // An operator's larger sizes for tiers must not leave clients without room.
+            let share = share - tier_bytes(&config.tiering).min(share / TIER_PARTS);
             fit_share(limits, share, config.topic_defaults.message_max_bytes);
         }
         MemoryBudget {
             reserve_bytes,
             lane_bytes,
+            tier_bytes: cores * tier_bytes(&config.tiering),
             client_bytes: connection_bytes + cores * core_bytes(limits),
         }
     }
 
     /// The sum of all uses. It exceeds the memory only if settings ask for more than the defaults.
     pub fn total_bytes(&self) -> usize {
-        self.reserve_bytes + self.lane_bytes + self.client_bytes
+        self.reserve_bytes + self.lane_bytes + self.tier_bytes + self.client_bytes
     }
+}
+
+/// Halves the cache and the objects of tiered storage, where they have their defaults, until they
+/// fit into `bytes_max`.
+fn fit_tiers(tiering: &mut TieringConfig, bytes_max: usize) {
+    /// From 16 MiB, this leaves objects of 512 KiB, which fit the smallest share.
+    const HALVINGS_MAX: u32 = 5;
+    let defaults = TieringConfig::default();
+    let cache_is_default = tiering.cache_bytes == defaults.cache_bytes;
+    let objects_are_default = tiering.object_bytes == defaults.object_bytes;
+    for _ in 0..HALVINGS_MAX {
+        if tier_bytes(tiering) <= bytes_max {
+            return;
+        }
+        if cache_is_default {
+            tiering.cache_bytes /= 2;
+        }
+        if objects_are_default {
+            tiering.object_bytes /= 2;
+        }
+    }
+}
+
+/// The most that tiered storage takes on one core: its cache, and four objects that are being
+/// uploaded. Encryption copies each object.
+fn tier_bytes(tiering: &TieringConfig) -> usize {
+    if tiering.url.is_none() {
+        return 0;
+    }
+    let objects = if tiering.key_file.is_some() { 8 } else { 4 };
+    tiering.cache_bytes + objects * tiering.object_bytes
 }
 
 /// Divides the share of one core. The five terms of [`core_bytes`] get a quarter, a quarter, an
@@ -137,8 +178,31 @@ mod tests {
     const MIB: usize = 1 << 20;
 
     fn divided(mut config: Config, mib: usize, cores: u16) -> (LimitsConfig, MemoryBudget) {
-        let budget = MemoryBudget::divide(&mut config, (mib * MIB) as u64, (cores.into(), cores));
+        let budget = MemoryBudget::divide(&mut config, (mib * MIB) as u64, cores.into(), cores);
         (config.limits, budget)
+    }
+
+    /// The defaults, with an encrypted store.
+    fn tiered() -> Config {
+        let mut config = Config::default();
+        config.tiering.url = Some("file:///store".to_owned());
+        config.tiering.key_file = Some("keys".to_owned());
+        config
+    }
+
+    #[test]
+    fn tiers_shrink_only_on_a_small_node_that_has_them() {
+        // MiB of memory for one core; then KiB of the cache and of an object.
+        for (mut config, mib, expected) in [
+            (Config::default(), 256, (65_536, 16_384)),
+            (tiered(), 256, (2_048, 512)),
+            (tiered(), 2_048, (65_536, 16_384)),
+        ] {
+            MemoryBudget::divide(&mut config, (mib * MIB) as u64, 1, 1);
+            let tiering = config.tiering;
+            let found = (tiering.cache_bytes >> 10, tiering.object_bytes >> 10);
+            assert_eq!(found, expected, "{mib} MiB");
+        }
     }
 
     #[test]
@@ -146,11 +210,13 @@ mod tests {
         for cores in [1, 2, 3, 8, 64, 256] {
             for mib_each in 256..4_200 {
                 let mib = mib_each * usize::from(cores);
-                let (_, budget) = divided(Config::default(), mib, cores);
-                assert!(
-                    budget.total_bytes() <= mib * MIB,
-                    "{cores} cores in {mib} MiB: {budget:?}"
-                );
+                for config in [Config::default(), tiered()] {
+                    let (_, budget) = divided(config, mib, cores);
+                    assert!(
+                        budget.total_bytes() <= mib * MIB,
+                        "{cores} cores in {mib} MiB: {budget:?}"
+                    );
+                }
             }
         }
     }

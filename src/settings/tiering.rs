@@ -37,10 +37,11 @@ section! {
         upload_age_ms: u64 = 600_000, Between(100, 604_800_000), File,
             Tested("records_are_uploaded_by_age_or_by_size");
         /// The size at which the records of a partition are uploaded earlier. Each core uploads
-        /// from up to four times this much memory.
+        /// from up to four times this much memory. The default is lowered if memory is short.
         object_bytes: usize = 16 << 20, Between(4 << 10, 256 << 20), File,
             Tested("records_are_uploaded_by_age_or_by_size");
-        /// The memory of each core for what it downloads.
+        /// The memory of each core for what it downloads. The default is lowered if memory is
+        /// short.
         cache_bytes: usize = 64 << 20, Between(1 << 20, 1 << 30), File,
             Tested("many_readers_share_a_bounded_cache");
         /// Whether downloads slow down while cores that take records wait for their CPUs.

@@ -236,7 +236,7 @@ async fn lock_and_check(
         disks.accept_repair().await.map_err(failed)?;
         None
     };
-    let memory = divide_memory(&mut config, &around, (cores, lanes));
+    let memory = divide_memory(&mut config, &around, cores, lanes);
     let connections = limit_connections(&mut config, &around, (cores, lanes.into()))?;
     let table_files = config.storage.table_files(lanes.into(), probe::open_files);
     config.storage.table_files_max = Some(table_files);
@@ -260,10 +260,15 @@ async fn lock_and_check(
 }
 
 /// Fits the limits of these cores and lanes into the node's memory.
-fn divide_memory(config: &mut Config, around: &Surroundings, size: (usize, u16)) -> MemoryBudget {
+fn divide_memory(
+    config: &mut Config,
+    around: &Surroundings,
+    cores: usize,
+    lanes: u16,
+) -> MemoryBudget {
     let memory_bytes = node_memory_bytes(&config.node);
     let before = config.limits.clone();
-    let budget = MemoryBudget::divide(config, memory_bytes, size);
+    let budget = MemoryBudget::divide(config, memory_bytes, cores, lanes);
     let limits = &config.limits;
     if *limits != before {
         around.registry.limit_connections(limits.connections_max);
@@ -283,9 +288,10 @@ fn divide_memory(config: &mut Config, around: &Surroundings, size: (usize, u16))
         tracing::warn!(
             memory_bytes,
             lane_bytes = budget.lane_bytes,
+            tier_bytes = budget.tier_bytes,
             client_bytes = budget.client_bytes,
             reserve_bytes = budget.reserve_bytes,
-            "the settings allow more than the node's memory, so the kernel may end it under load; lower node.cores or the sizes in [storage] and [limits], or add memory"
+            "the settings allow more than the node's memory, so the kernel may end it under load; lower node.cores or the sizes in [storage], [tiering] and [limits], or add memory"
         );
     }
     budget
