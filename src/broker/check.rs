@@ -5,7 +5,7 @@
 mod data;
 mod host;
 
-use std::net::UdpSocket;
+use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
 use streambus_broker_config::{CorePlan, LoadedConfig, executor_count, wanted_backend};
@@ -18,6 +18,7 @@ use streambus_security::NodeSecurity;
 use streambus_security::advice::{self, Risk, Severity};
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ListenerConfig};
+use streambus_telemetry::os_reason;
 
 use crate::node::{METADATA_DIR, check_open_files, refuse_in_use, take_listeners};
 
@@ -109,13 +110,33 @@ pub fn run(config: &Config, cores: usize) -> Vec<Finding> {
     findings
 }
 
-/// Binds the addresses, unless the node itself runs. A refusal is only a warning, because a port
-/// may be free at the start, and the settings may be those of another host.
-fn addresses(config: &Config, cores: usize) -> Option<Finding> {
-    refuse_in_use(Path::new(&config.data.dir)).ok()?;
-    let refusal = take_listeners(config, cores).err()?;
-    let judged = (Verdict::Warn, "a node does not start here while that is so");
-    Some(Finding::new("listener", refusal.to_string(), Some(judged)))
+/// Binds each address that a start binds, unless the node itself runs.
+fn addresses(config: &Config, cores: usize) -> Vec<Finding> {
+    if refuse_in_use(Path::new(&config.data.dir)).is_err() {
+        return Vec::new();
+    }
+    let mut refusals = Vec::new();
+    // These stay bound meanwhile, to notice two settings that name the same port.
+    let _kafka = take_listeners(config, cores).map_err(|error| refusals.push(error.to_string()));
+    let mut bound = Vec::new();
+    let admin = config.admin.enabled.then_some(&config.admin.address);
+    let registry = config.registry.address.as_ref();
+    for (setting, address) in [("admin.address", admin), ("registry.address", registry)] {
+        let Some(address) = address else { continue };
+        match TcpListener::bind(address) {
+            Ok(listener) => bound.push(listener),
+            Err(error) => refusals.push(format!(
+                "cannot listen on {setting}={address}: {}",
+                os_reason(&error)
+            )),
+        }
+    }
+    let failed = (
+        Verdict::Fail,
+        "stop what listens there, or name a free port on an address of this machine",
+    );
+    let finding = |refusal| Finding::new("listener", refusal, Some(failed));
+    refusals.into_iter().map(finding).collect()
 }
 
 /// What limits the CPUs and the memory of a node, and whether its cores fit into that.

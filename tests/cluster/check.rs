@@ -65,18 +65,19 @@ fn directories_that_a_start_refuses_fail() {
 }
 
 #[test]
-fn a_busy_port_is_named_unless_the_node_itself_has_it() {
+fn a_busy_port_fails_unless_the_node_itself_has_it() {
     let site = Site::new(PROGRAM);
     let node = || site.node_command(None, 0, "node.cores=1");
-    let names_port = || {
-        let warnings = findings(&site, &node(), "warn");
-        warnings.iter().any(|line| line.contains("uses this port"))
-    };
-    let taken = TcpListener::bind(site.addresses(0).node).unwrap();
-    assert!(names_port());
-    drop(taken);
+    let addresses = site.addresses(0);
+    for (address, expected) in [
+        (addresses.node, "uses this port"),
+        (addresses.admin, "admin.address"),
+    ] {
+        let _taken = TcpListener::bind(address).unwrap();
+        assert_both_refuse(&site, node(), expected);
+    }
     let broker = site.launch(0, node());
-    assert!(!names_port());
+    assert_eq!(findings(&site, &node(), "fail"), [""; 0]);
     broker.stop();
 }
 

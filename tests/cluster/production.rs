@@ -23,7 +23,8 @@ fn streambus(home: &Path, line: &str) -> CommandOutput {
 
 /// The exit code, and the lines with this verdict as `name: found`, without those of the machine.
 fn check(home: &Path, flags: &str, verdict: &str) -> (Option<i32>, Vec<String>) {
-    let ran = streambus(home, &format!("check --format=json {flags}"));
+    let free_ports = "--set listeners.main.port=0 --set admin.address=127.0.0.1:0";
+    let ran = streambus(home, &format!("check --format=json {free_ports} {flags}"));
     let findings: Vec<Value> = serde_json::from_str(&ran.out).expect(&ran.errors);
     let fails = findings.iter().any(|one| one["verdict"] == "fail");
     assert_eq!(ran.code, Some(i32::from(fails)), "{ran:?}");
@@ -59,6 +60,16 @@ fn the_defaults_fail_and_a_secured_cluster_passes() {
     let flags = format!(
         "--production --config=s/node-192.0.2.1.toml --data-dir={}",
         home.display()
+    );
+    let elsewhere = check(home, &flags, "fail").1;
+    assert!(
+        matches!(&elsewhere[..], [line] if line.starts_with("listener: ")),
+        "{elsewhere:?}"
+    );
+    let own = Site::without_services();
+    let flags = format!(
+        "{flags} --set cluster.listen_address={}",
+        own.addresses(0).peers
     );
     assert_eq!(check(home, &flags, "fail").1, [""; 0]);
     let open = check(
