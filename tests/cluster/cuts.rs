@@ -1,11 +1,13 @@
 //! Cuts that no transaction crosses, as the cluster takes them. `backup` and `mirror` use them.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
+use std::net::SocketAddr;
+use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, Cut, RangeCursor};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_client::producer::ProducerConfig;
 use streambus_harness::benchmark::assert_below;
 use streambus_harness::site::Site;
 use streambus_proto::error_code::ErrorCode;
@@ -65,7 +67,35 @@ fn healthy_cluster(site: &Site) -> Vec<Broker> {
     nodes
 }
 
-/// With `--nocapture` it prints how long cuts hold commits, and what that adds to a commit.
+/// Does the work beside a producer without transactions, which writes to a topic of the cuts. Also
+/// returns the time of each of its requests.
+fn beside_a_plain_producer<T: Send>(
+    broker: SocketAddr,
+    work: impl FnOnce() -> T + Send,
+) -> (T, Vec<Duration>) {
+    let mut client = client(broker);
+    let mut producer = client.producer(ProducerConfig::default());
+    let partition = TopicPartition::new("debits", 0);
+    let mut produce = || {
+        let began = Instant::now();
+        producer.send(&partition, None, b"plain").unwrap();
+        producer.flush().unwrap();
+        began.elapsed()
+    };
+    // The first request waits for a connection and a producer id.
+    produce();
+    std::thread::scope(|scope| {
+        let worker = scope.spawn(work);
+        let mut times = vec![produce()];
+        while !worker.is_finished() {
+            times.push(produce());
+        }
+        (worker.join().unwrap(), times)
+    })
+}
+
+/// With `--nocapture` it prints how long cuts hold commits, and what that adds to a commit and to a
+/// produce request without a transaction.
 #[test]
 fn no_transaction_crosses_a_cut_of_a_busy_cluster_and_none_waits_long() {
     const ROUNDS: usize = 100;
@@ -82,20 +112,24 @@ fn no_transaction_crosses_a_cut_of_a_busy_cluster_and_none_waits_long() {
         Offset(20_000)
     );
 
-    let (cuts, commits) = bank::while_busy(nodes[0].core, || {
+    let ((cuts, plain), commits) = bank::while_busy(nodes[0].core, || {
         let take = |_| {
             std::thread::sleep(PAUSE);
             client.take_cut(&bank::TOPICS).unwrap()
         };
-        (0..ROUNDS).map(take).collect::<Vec<_>>()
+        beside_a_plain_producer(other, || (0..ROUNDS).map(take).collect::<Vec<_>>())
     });
     check(client, &cuts);
     let held = spread(cuts.iter().map(|cut| cut.held).collect());
     println!("p50, p99 and maximum of a hold: {held:.1?}");
     println!("of a commit beside cuts: {:.1?}", spread(commits));
+    println!("of a plain produce beside cuts: {:.1?}", spread(plain));
 
-    let ((), commits) = bank::while_busy(other, || std::thread::sleep(PAUSE * 100));
+    let (((), plain), commits) = bank::while_busy(other, || {
+        beside_a_plain_producer(other, || std::thread::sleep(PAUSE * 100))
+    });
     println!("of a commit without cuts: {:.1?}", spread(commits));
+    println!("of a plain produce without cuts: {:.1?}", spread(plain));
     assert_below(held[1], Duration::from_millis(20));
 }
 
