@@ -55,6 +55,7 @@ thread_local! {
 /// control thread take theirs when they start. Only the first call in a process counts.
 pub fn assign_cpus(roles: CpuRoles) {
     let roles = ROLES.get_or_init(|| roles);
+    Tuning::LocalMemory.check(set_local_policy(roles));
     let threads = std::fs::read_dir("/proc/self/task")
         .into_iter()
         .flatten()
@@ -89,11 +90,23 @@ pub(crate) fn own_numa_node() -> Option<usize> {
     OWN_NUMA_NODE.get()
 }
 
-/// Lets this thread take new memory from the NUMA node that it runs on, while that has any. The
-/// kernel then also stops unmapping its pages to find out where they belong. The thread's workers
-/// inherit this.
-fn prefer_local_memory() -> io::Result<()> {
+/// Lets each thread take new memory from the NUMA node that it runs on, and keeps the pages there.
+/// Does nothing unless cores are pinned on a machine with several nodes. Call this before any
+/// thread starts, because a thread inherits the policy.
+///
+/// The policy of the cores alone is not enough. The kernel's NUMA balancing moves a page to any
+/// thread with the default policy that touches it. A service that reads one counter of a core would
+/// take 2 MiB of that core's heap to the other socket, and the page would never come back.
+pub fn keep_memory_local(roles: &CpuRoles) {
+    // The log has no thread yet. `assign_cpus` repeats the call, and reports a refusal.
+    let _ = set_local_policy(roles);
+}
+
+fn set_local_policy(roles: &CpuRoles) -> io::Result<()> {
     const MPOL_LOCAL: libc::c_long = 4;
+    if roles.data.is_empty() || roles.numa_nodes.len() < 2 {
+        return Ok(());
+    }
     // SAFETY: this mode takes no mask. A failure leaves the policy as it is.
     os_result(unsafe {
         libc::syscall(
@@ -149,7 +162,6 @@ pub(crate) fn pin(cpu: usize) -> io::Result<()> {
     OWN_CPU.set(Some(cpu));
     if let Some(roles) = ROLES.get().filter(|roles| roles.numa_nodes.len() > 1) {
         OWN_NUMA_NODE.set(roles.numa_node(cpu));
-        Tuning::LocalMemory.check(prefer_local_memory());
     }
     Ok(())
 }

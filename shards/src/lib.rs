@@ -75,7 +75,7 @@ mod uring;
 mod usage;
 
 pub use activity::{Stall, longest_stalls, task_count};
-pub use affinity::{CpuRoles, assign_cpus, take_control_cpu};
+pub use affinity::{CpuRoles, assign_cpus, keep_memory_local, take_control_cpu};
 pub use backend::{Backend, BackendChoice, choose_backend, chosen_backend};
 pub use buffer::{
     BLOCK_BYTES, BULK_PIECE_BYTES, Buf, BufMut, LOG_PIECE_BYTES, log_memory_is_short,

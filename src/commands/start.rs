@@ -16,7 +16,7 @@ use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_settings::node::{Advertise, ConsoleMode, LogFormat};
 use streambus_settings::security::AuditOutput;
-use streambus_shards::{catch_stop_signals, chosen_backend};
+use streambus_shards::{catch_stop_signals, chosen_backend, keep_memory_local};
 use streambus_telemetry::logs;
 use streambus_terminal::output::{count, print};
 use streambus_terminal::program;
@@ -88,6 +88,8 @@ impl StartCommand {
             LogFormat::Text => logs::Format::Text,
             LogFormat::Json => logs::Format::Json,
         };
+        let plan = CorePlan::here(&config);
+        keep_memory_local(&plan.roles);
         // Before the log's thread, which would otherwise let a signal end the process.
         catch_stop_signals().map_err(|error| format!("signals can't be caught: {error}"))?;
         let log = logs::start(&config.log.level, format).map_err(|error| error.to_string())?;
@@ -95,7 +97,6 @@ impl StartCommand {
         let flags = self.flags()?;
         let file = self.config.clone();
         super::reload::on_hangup(&loaded, move || flags.clone().read(file.as_deref()));
-        let plan = CorePlan::here(&config);
         let has_console = config.admin.console != ConsoleMode::Off;
         let ready = Box::new(move |ready| {
             let io = chosen_backend().to_string();

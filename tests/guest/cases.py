@@ -94,6 +94,8 @@ def assert_memory_is_local(server: Server) -> None:
         print(f"  core {core} is on NUMA node {own}; the nodes have grown by {grown[0]:.1f} and {grown[1]:.1f} MiB")
         # Other threads may take a huge page or two meanwhile.
         assert grown[own] >= 12 and grown[1 - own] <= 5
+    # The kernel's NUMA balancing takes a core's pages to any thread with the default policy that reads them.
+    assert server.memory_policies() == {"local"}
 
 
 def memory_is_local_with_io_uring(server: Server) -> None:

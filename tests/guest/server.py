@@ -87,3 +87,9 @@ class Server:
             if "file=" not in line:
                 pages.update({int(node): int(count) for node, count in re.findall(r" N(\d)=(\d+)", line)})
         return [pages[node] / 256 for node in (0, 1)]
+
+    def memory_policies(self) -> set[str]:
+        """The NUMA policies of all threads."""
+        # A worker may end meanwhile.
+        _, text = self.attempt(f"head -qn1 /proc/{self.unit_property('MainPID')}/task/*/numa_maps 2>/dev/null")
+        return {line.split()[1] for line in text.splitlines()}
