@@ -317,7 +317,11 @@ async fn meet_other_nodes(
         suspect_lanes,
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
-    replicas::begin_caching(shard, Path::new(&start.config.data.dir));
+    replicas::begin_caching(
+        &shard.replicas,
+        &shard.messenger,
+        Path::new(&start.config.data.dir),
+    );
     let network = start.around.network(&start.config, core);
     broker.reach_nodes_by(Rc::clone(&network));
     if shard.image(|image| image.version()) == FIRST_VERSION {

@@ -98,11 +98,14 @@ impl FollowerLink {
                 self.asked.borrow_mut().push(question);
                 self.outbox.wake();
             }
-            Some(ReplicateAck::Durable(key, leader_epoch, ends)) => {
-                self.shard
-                    .replicas
-                    .leader
-                    .copied(&self.outbox, key, leader_epoch, ends);
+            Some(ReplicateAck::Durable(key, leader_epoch, (start, end))) => {
+                self.shard.replicas.leader.note_follower_progress(
+                    &self.outbox,
+                    key,
+                    leader_epoch,
+                    start,
+                    end,
+                );
             }
             None => {
                 let kind = frame.kind;

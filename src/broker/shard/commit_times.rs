@@ -1,5 +1,5 @@
-//! The times of a core's last commits. They say where an append has spent its time, so the append
-//! itself needs no timer and no further wake-up.
+//! The times of a core's last commits. They show where an append has spent its time, so the append
+//! itself needs no timer and no further wake-up. A commit here is one synced write of a lane.
 
 use std::cell::RefCell;
 use std::collections::VecDeque;
@@ -28,9 +28,16 @@ impl CommitStages {
     }
 }
 
-/// When each commit ended, and how long it took. Oldest first.
+/// The timing of one commit.
+struct CommitTiming {
+    ended: Instant,
+    /// How long the write and its sync took.
+    sync: Duration,
+}
+
+/// The last commits of a core, oldest first.
 #[derive(Default)]
-pub(super) struct CommitTimes(RefCell<VecDeque<(Instant, Duration)>>);
+pub(super) struct CommitTimes(RefCell<VecDeque<CommitTiming>>);
 
 impl CommitTimes {
     pub(super) fn record(&self, ended: Instant, sync: Duration) {
@@ -38,27 +45,37 @@ impl CommitTimes {
         if commits.len() == COMMITS_MAX {
             commits.pop_front();
         }
-        commits.push_back((ended, sync));
+        commits.push_back(CommitTiming { ended, sync });
     }
 
+    /// Splits the time between an append and its acknowledgement into stages.
+    ///
     /// Assumes that the batches were in the first commit that began after their append. With a
-    /// backlog of commits, or several lanes on the core, the split is an estimate.
+    /// backlog of commits, or several lanes on the core, the split is an estimate. For example:
+    ///
+    /// 1. A batch is appended at 5 ms, while an earlier commit runs until 10 ms: 5 ms of `queue`.
+    /// 2. The next commit runs from 10 to 13 ms: 3 ms of `sync`.
+    /// 3. The batch is acknowledged at 50 ms: 37 ms of `replication`.
     pub(super) fn stages(
         &self,
-        (appended, acknowledged): (Instant, Instant),
+        appended: Instant,
+        acknowledged: Instant,
         is_replicated: bool,
     ) -> CommitStages {
         let commits = self.0.borrow();
-        let later = commits.partition_point(|(ended, sync)| ended.since(appended) < *sync);
+        let first_after = commits.partition_point(|it| it.ended.since(appended) < it.sync);
         let waited = acknowledged.since(appended);
-        let (durable, sync) = match commits.get(later) {
-            // Its own commit is forgotten. The later ones show that the disk was not the cause.
-            Some((_, sync)) if later == 0 && commits.len() == COMMITS_MAX => (*sync, *sync),
-            Some((ended, sync)) => (ended.since(appended), *sync),
-            // It was refused, or its commit has not ended.
+        let (until_durable, sync) = match commits.get(first_after) {
+            // The append's own commit is too old to be in the list. The many commits since then
+            // show that the disk was not the cause of the wait.
+            Some(oldest) if first_after == 0 && commits.len() == COMMITS_MAX => {
+                (oldest.sync, oldest.sync)
+            }
+            Some(commit) => (commit.ended.since(appended), commit.sync),
+            // The append was refused, or its commit has not ended.
             None => (waited, Duration::ZERO),
         };
-        let replication = is_replicated.then(|| waited.saturating_sub(durable));
+        let replication = is_replicated.then(|| waited.saturating_sub(until_durable));
         let sync = sync.min(waited);
         CommitStages {
             queue: waited.saturating_sub(sync + replication.unwrap_or_default()),
@@ -77,7 +94,7 @@ mod tests {
         let start = streambus_shards::now();
         let ms = Duration::from_millis;
         let split = |times: &CommitTimes, from, to, is_replicated| {
-            let stages = times.stages((start + ms(from), start + ms(to)), is_replicated);
+            let stages = times.stages(start + ms(from), start + ms(to), is_replicated);
             assert_eq!(stages.total(), ms(to - from));
             let replication = stages.replication.map(|took| took.as_millis());
             (

@@ -15,10 +15,12 @@
 //! * If the header differs from the records, their largest timestamp is stamped into it, with a new
 //!   CRC.
 //!
-//! Two wrong headers of compressed batches go unnoticed. One has a largest timestamp that the topic
-//! allows and no record has: the batch is then kept as long as a record of that time, and look-ups
-//! by time read it and find nothing. The other hides a record whose timestamp is out of bounds.
-//! Kafka finds both, since it decompresses every batch.
+//! Two kinds of wrong headers go unnoticed in compressed batches. Kafka finds both, since it
+//! decompresses every batch.
+//!
+//! * The largest timestamp is one that the topic allows and that no record has. Retention then goes
+//!   by that timestamp, and look-ups by time read the batch and find nothing.
+//! * The header's timestamps are allowed, but a record's timestamp is out of bounds.
 //!
 //! On a topic with `LogAppendTime` the broker's clock goes into the header, and the timestamps of
 //! records are not checked.
@@ -65,7 +67,8 @@ impl RecordRules {
         }
     }
 
-    /// Whether the header of a compressed batch is trusted.
+    /// Whether the timestamps in a compressed batch's header are plausible and allowed, so that the
+    /// batch need not be decompressed to check them.
     pub(super) fn believe(&self, batch: &BatchView<'_>) -> bool {
         let base = batch.base_timestamp();
         let newest = batch.max_timestamp();
@@ -83,15 +86,15 @@ impl RecordRules {
         let Some(timestamps) = &self.timestamps else {
             return true;
         };
-        let none = range.oldest == i64::MAX && range.newest == NO_TIMESTAMP;
+        let has_no_timestamps = range.oldest == i64::MAX && range.newest == NO_TIMESTAMP;
         // If all timestamps are before 1970, `newest` is -1, which means that there is no
         // timestamp.
         let newest = range.newest.max(range.oldest);
-        none || timestamps.contains(&range.oldest) && timestamps.contains(&newest)
+        has_no_timestamps || timestamps.contains(&range.oldest) && timestamps.contains(&newest)
     }
 }
 
-/// What is wrong with a record. Its batch is refused.
+/// What is wrong with a record. One such record makes the broker refuse the whole batch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Fault {
     Keyless,
@@ -102,15 +105,14 @@ enum Fault {
 #[derive(Debug)]
 pub(super) struct Contents {
     rules: RecordRules,
-    /// Records so far.
+    /// The number of records checked so far.
     count: i32,
     range: TimestampRange,
-    keyless: usize,
-    untimely: usize,
-    /// The first [`NAMED_RECORDS_MAX`] faults, by the record's place in the batch.
+    keyless_count: usize,
+    bad_timestamp_count: usize,
+    /// The first [`NAMED_RECORDS_MAX`] faults, each with the record's index in the batch.
     faults: Vec<(i32, Fault)>,
-    /// Whether an offset delta is wrong.
-    misplaced: bool,
+    has_wrong_offset_delta: bool,
 }
 
 impl Contents {
@@ -120,36 +122,37 @@ impl Contents {
             rules,
             count: 0,
             range: TimestampRange::EMPTY,
-            keyless: 0,
-            untimely: 0,
+            keyless_count: 0,
+            bad_timestamp_count: 0,
             faults: Vec::new(),
-            misplaced: false,
+            has_wrong_offset_delta: false,
         }
     }
 
-    /// Checks the next record. Ends the scan early if the batch must be refused in any case.
+    /// Checks the next record. Only a wrong offset delta ends the scan early. After other faults
+    /// the scan goes on, so that the refusal can count them.
     pub(super) fn see(&mut self, record: ScannedRecord) -> ControlFlow<()> {
         let index = self.count;
         if record.offset_delta != index {
-            self.misplaced = true;
+            self.has_wrong_offset_delta = true;
             return ControlFlow::Break(());
         }
         self.count += 1;
         self.range.see(record.timestamp);
         if self.rules.keys && !record.has_key {
-            self.keyless += 1;
-            self.blame(index, Fault::Keyless);
+            self.keyless_count += 1;
+            self.note_fault(index, Fault::Keyless);
         } else if let Some(timestamps) = &self.rules.timestamps
             && record.timestamp != NO_TIMESTAMP
             && !timestamps.contains(&record.timestamp)
         {
-            self.untimely += 1;
-            self.blame(index, Fault::Timestamp(record.timestamp));
+            self.bad_timestamp_count += 1;
+            self.note_fault(index, Fault::Timestamp(record.timestamp));
         }
         ControlFlow::Continue(())
     }
 
-    fn blame(&mut self, index: i32, fault: Fault) {
+    fn note_fault(&mut self, index: i32, fault: Fault) {
         if self.faults.len() < NAMED_RECORDS_MAX {
             self.faults.push((index, fault));
         }
@@ -160,30 +163,30 @@ impl Contents {
     /// # Errors
     /// With Kafka's code, and the records that are at fault.
     pub(super) fn verdict(&self) -> Result<i64, AppendRefusal> {
-        if self.misplaced {
+        if self.has_wrong_offset_delta {
             return Err(unsound(&RecordsError::Invalid(
                 "offset deltas are not 0, 1, 2, …",
             )));
         }
-        if self.keyless == 0 && self.untimely == 0 {
+        if self.keyless_count == 0 && self.bad_timestamp_count == 0 {
             return Ok(self.range.newest);
         }
-        let (code, message) = if self.untimely > 0 {
+        let (code, message) = if self.bad_timestamp_count > 0 {
             let message = format!(
                 "{} of the batch's {} records have a timestamp that message.timestamp.before.max.ms and message.timestamp.after.max.ms of the topic do not allow{}; none was appended",
-                self.untimely,
+                self.bad_timestamp_count,
                 self.count,
-                self.bounds()
+                self.bounds_hint()
             );
             (ErrorCode::InvalidTimestamp, message)
         } else {
             let message = format!(
                 "{} of the batch's {} records have no key, which cleanup.policy=compact of the topic needs; none was appended",
-                self.keyless, self.count
+                self.keyless_count, self.count
             );
             (ErrorCode::InvalidRecord, message)
         };
-        let named = |(index, fault): &(i32, Fault)| (*index, self.sentence(*index, *fault));
+        let named = |(index, fault): &(i32, Fault)| (*index, self.record_error(*index, *fault));
         Err(AppendRefusal {
             code,
             message,
@@ -191,17 +194,19 @@ impl Contents {
         })
     }
 
-    fn sentence(&self, index: i32, fault: Fault) -> Cow<'static, str> {
+    /// The error message for one record, in Kafka's words.
+    fn record_error(&self, index: i32, fault: Fault) -> Cow<'static, str> {
         match fault {
             Fault::Keyless => Cow::Borrowed(KEYLESS),
             Fault::Timestamp(timestamp) => Cow::Owned(format!(
                 "Timestamp {timestamp} of message with offset {index} is out of range{}",
-                self.bounds()
+                self.bounds_hint()
             )),
         }
     }
 
-    fn bounds(&self) -> String {
+    /// The end of an error message, which names the allowed timestamps.
+    fn bounds_hint(&self) -> String {
         let bounds = |timestamps: &RangeInclusive<i64>| {
             format!(
                 ". The timestamp should be within [{}, {}]",

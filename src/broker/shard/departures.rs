@@ -23,6 +23,7 @@ const LISTED_FOR: Duration = Duration::from_secs(10);
 
 /// The nodes that went out of service while this core ran.
 pub struct Departures {
+    /// When each fenced node was fenced.
     left: RefCell<BTreeMap<NodeId, Instant>>,
     image: Rc<CoreImage>,
 }
@@ -35,8 +36,8 @@ impl Departures {
         }
     }
 
-    /// Looks for nodes whose state has changed.
-    pub(super) fn learn(&self, changes: &[Change]) {
+    /// Records when nodes are fenced, and forgets the nodes that are unfenced.
+    pub(super) fn note_fencing(&self, changes: &[Change]) {
         let mut left = self.left.borrow_mut();
         for change in changes {
             match change {
@@ -56,7 +57,8 @@ impl Departures {
 
     /// Whether a node went out of service only a short time ago, and should still be listed.
     pub fn left_lately(&self, node: NodeId) -> bool {
-        // Clients take a response without any broker for an error.
+        // A stopped node stays listed only if no node is in service, because clients treat a
+        // response without brokers as an error.
         let is_gone = self.image.with(|image| {
             image.has_stopped(node) && image.nodes().any(|(other, _)| image.serves(other))
         });

@@ -1,7 +1,7 @@
 //! What a core does when a disk fails.
 //!
-//! Nothing is written to the disk again, by any core. Its replicas are no longer hosted, and their
-//! files stay as they are. Core 0 then tells the controller: see `node::disk_watch`.
+//! No core writes to the disk again. The disk's replicas go offline, and their files stay as they
+//! are. Core 0 then informs the controller: see `node::disk_watch`.
 
 use std::rc::Rc;
 
@@ -13,7 +13,8 @@ use streambus_storage::StorageError;
 use super::Shard;
 use super::asks::{CONTROLLER_CORE, LookAtDisks};
 
-/// A write of a lane has failed. The node stops if it can't go on without that disk.
+/// Handles a failed write of a lane: takes its disk offline. If that is the node's first disk,
+/// the node stops instead.
 pub(super) fn lane_failed(shard: &Rc<Shard>, lane: u16, error: &StorageError) {
     let lane = shard.lanes.get(lane);
     let disk = lane.map_or(0, |lane| shard.space.position_of(lane));
@@ -25,7 +26,7 @@ pub(super) fn lane_failed(shard: &Rc<Shard>, lane: u16, error: &StorageError) {
     let shard = Rc::clone(shard);
     spawn(async move {
         let stop = vec![disk];
-        // A node that stops has nothing to report.
+        // The ask fails only while the node stops, and then there is nothing to report.
         let _ = shard
             .messenger
             .ask(CONTROLLER_CORE, LookAtDisks { stop })
@@ -34,14 +35,14 @@ pub(super) fn lane_failed(shard: &Rc<Shard>, lane: u16, error: &StorageError) {
     .detach();
 }
 
-/// Stops using the disk at this position among the node's directories.
+/// Stops using a disk on this core. `disk` is its position among the node's data directories.
 pub(super) fn take_offline(shard: &Shard, disk: usize) {
     if !shard.space.note_failure(disk) {
         return;
     }
     let lanes = shard.lanes.working();
-    let own = lanes.filter(|(_, lane)| shard.space.position_of(lane) == disk);
-    for (number, lane) in own.collect::<Vec<_>>() {
+    let lanes_on_disk = lanes.filter(|(_, lane)| shard.space.position_of(lane) == disk);
+    for (number, lane) in lanes_on_disk.collect::<Vec<_>>() {
         if !planted::on("use-a-failed-disk") || lane.has_stopped() {
             lane.stop_writing();
             shard.lanes.note_failure(number);

@@ -1,4 +1,4 @@
-//! The one place where failures below become Kafka's error codes.
+//! The one place where errors of the record format and the storage become Kafka's error codes.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::RecordsError;
@@ -7,7 +7,8 @@ use streambus_storage::{AppendError, StorageError};
 /// The code for a produced batch that was refused before it was appended.
 pub(crate) fn of_batch(refused: &RecordsError) -> ErrorCode {
     match refused {
-        // Another try may arrive intact. A batch that was made wrong never will.
+        // `CORRUPT_MESSAGE` is retriable, because a retry may arrive intact. A batch that the
+        // client built wrongly gets a code that is not.
         RecordsError::Corrupt(_) => ErrorCode::CorruptMessage,
         RecordsError::UnsupportedFormat { .. } => ErrorCode::UnsupportedForMessageFormat,
         RecordsError::UnsupportedCompression { .. } => ErrorCode::UnsupportedCompressionType,
@@ -24,14 +25,14 @@ pub(crate) fn of_append(refused: &AppendError) -> ErrorCode {
         AppendError::Full | AppendError::NoSpace | AppendError::Failed => {
             ErrorCode::KafkaStorageError
         }
-        // Of replicas, which answer no client.
+        // Only replication causes these errors, so no client sees them.
         AppendError::BeingCut => ErrorCode::NotLeaderOrFollower,
         AppendError::Overlaps { .. } => ErrorCode::OffsetOutOfRange,
         AppendError::EpochGoesBack { .. } => ErrorCode::FencedLeaderEpoch,
     }
 }
 
-/// The code for a read, look-up or log start that failed.
+/// The code for a failed read, offset look-up, or change of the log start.
 pub(crate) fn of_storage(failed: &StorageError) -> ErrorCode {
     match failed {
         StorageError::OffsetOutOfRange { .. } => ErrorCode::OffsetOutOfRange,

@@ -1,10 +1,10 @@
-//! A core's copy of the metadata, and what its parts ask of it.
+//! A core's copy of the metadata, and the look-ups that several parts share.
 
 use std::cell::RefCell;
 use std::time::Duration;
 
 use streambus_metadata::tables::UncleanElection;
-use streambus_metadata::{Delta, NodeView, Replica};
+use streambus_metadata::{Delta, NodeId, NodeView, Replica};
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::PartitionKey;
 
@@ -20,20 +20,21 @@ impl CoreImage {
     }
 
     /// Reads the metadata.
-    pub fn with<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
-        look(&self.0.borrow())
+    pub fn with<T>(&self, read: impl FnOnce(&NodeView) -> T) -> T {
+        read(&self.0.borrow())
     }
 
-    /// Only for `Shard::absorb`, which makes the other parts follow.
+    /// Applies a delta. Only `Shard::absorb` may call this, because it updates the other parts too.
     pub(super) fn absorb(&self, delta: &Delta) {
         self.0.borrow_mut().absorb(delta);
     }
 
-    /// Whether the replica of a partition on this node moves.
+    /// Whether this node's replica of a partition is moving to another lane.
     pub(super) fn is_moving(&self, key: PartitionKey) -> bool {
         self.with(|image| image.core_move(key, image.node()).is_some())
     }
 
+    /// The lane to which this node's replica of a partition is assigned.
     pub(super) fn replica_lane(&self, key: PartitionKey) -> Option<u16> {
         self.with(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
@@ -57,7 +58,7 @@ impl CoreImage {
         })
     }
 
-    /// The core that leads a partition on any node, if one does.
+    /// The core that leads a partition, on this node or another. `None` if there is no leader.
     pub fn leader(&self, key: PartitionKey) -> Option<RemoteCore> {
         self.with(|image| {
             let place = image.place(key).filter(|place| image.is_led(place))?;
@@ -66,7 +67,7 @@ impl CoreImage {
         })
     }
 
-    /// The cores of other nodes in service that have a replica of a partition.
+    /// The cores that host a partition's replicas on other nodes, if those replicas are in service.
     pub fn other_replicas(&self, key: PartitionKey) -> Vec<RemoteCore> {
         self.with(|image| {
             let Some(place) = image.place(key) else {
@@ -85,18 +86,33 @@ impl CoreImage {
         })
     }
 
+    /// The nodes in service, except this one.
+    pub(super) fn other_serving_nodes(&self) -> Vec<NodeId> {
+        self.with(|image| {
+            let nodes = image.nodes().map(|(node, _)| node);
+            let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
+            others.collect()
+        })
+    }
+
+    /// The keys of all partitions of a topic.
     pub(super) fn keys_of(&self, topic: TopicId) -> impl Iterator<Item = PartitionKey> {
         let count = self.with(|image| Some(image.topic_by_id(topic)?.partition_count()));
         (0..count.unwrap_or(0)).map(move |index| PartitionKey { topic, index })
     }
 
-    /// Whether an unclean election may have dropped committed records up to one of this epoch.
-    pub(super) fn may_be_dropped(&self, key: PartitionKey, epoch: Option<LeaderEpoch>) -> bool {
-        let unclean = self.with(|image| UncleanElection::of(image, key));
-        unclean.is_some_and(|unclean| epoch < Some(unclean))
+    /// Whether an unclean election may have dropped committed records of a log whose last record
+    /// has the leader epoch `last_epoch`. That is so if the election came in a later epoch.
+    pub(super) fn may_be_dropped(
+        &self,
+        key: PartitionKey,
+        last_epoch: Option<LeaderEpoch>,
+    ) -> bool {
+        let unclean_epoch = self.with(|image| UncleanElection::of(image, key));
+        unclean_epoch.is_some_and(|unclean_epoch| last_epoch < Some(unclean_epoch))
     }
 
-    /// A partition as its users know it.
+    /// The name of a partition for messages, such as `orders-3`.
     pub(super) fn name_of(&self, key: PartitionKey) -> String {
         self.with(|image| match image.topic_by_id(key.topic) {
             Some(topic) => format!("{}-{}", topic.name, key.index),
@@ -104,6 +120,7 @@ impl CoreImage {
         })
     }
 
+    /// Whether the replica on this node is in the ISR.
     pub(super) fn is_in_sync(&self, key: PartitionKey) -> bool {
         self.with(|image| {
             let place = image
@@ -113,7 +130,7 @@ impl CoreImage {
         })
     }
 
-    /// Whether the replica on this node is in the ISR or eligible.
+    /// Whether the replica on this node is in the ISR, or is an eligible leader replica (KIP-966).
     pub(super) fn is_complete(&self, key: PartitionKey) -> bool {
         self.with(|image| {
             let place = image.place(key);

@@ -1,7 +1,7 @@
 //! Passes the events of a lane to the partitions in it.
 //!
-//! Two lanes of a core may have the same partition: the replica, and a copy or a leftover of a
-//! move. So each event counts only for what is hosted in its own lane.
+//! Two lanes of a core may have a log of the same partition: the replica, and a copy or a leftover
+//! of a move. So an event applies only to the log in the lane that raised it.
 
 use std::cell::RefMut;
 use std::rc::Rc;
@@ -17,20 +17,21 @@ use super::Shard;
 use super::disk_failures;
 use super::hosted::HostedPartition;
 
-/// See the module. The lane keeps it, and so the shard, until it ends.
+/// Observes one lane for the shard. The lane holds its observer, and so the shard, until it closes.
 pub(super) struct LaneOwner {
     pub(super) shard: Rc<Shard>,
     pub(super) lane: u16,
 }
 
 impl LaneOwner {
+    /// The replica of a partition, or the copy of a move, whichever is in this lane.
     fn hosted(&self, key: PartitionKey) -> Option<RefMut<'_, HostedPartition>> {
         let is_here = |hosted: &RefMut<'_, HostedPartition>| hosted.lane_number() == self.lane;
         let replica = self.shard.partitions.get_mut(key).filter(is_here);
         replica.or_else(|| self.shard.copies.partitions.get_mut(key).filter(is_here))
     }
 
-    fn describe(&self, span: &mut Span, written_bytes: u64) {
+    fn add_span_attributes(&self, span: &mut Span, written_bytes: u64) {
         span.number("streambus.core", self.shard.core().0);
         span.number("streambus.written_bytes", written_bytes);
         span.number("streambus.lane", self.lane);
@@ -82,8 +83,8 @@ impl LaneObserver for LaneOwner {
             .collect();
         partition.aborted_are_stored(end);
         let producers = match partition.producers() {
-            none if none.is_empty() => ProducerBytes::default(),
-            some => ProducerBytes::in_steps(some.encoder()),
+            producers if producers.is_empty() => ProducerBytes::default(),
+            producers => ProducerBytes::in_steps(producers.encoder()),
         };
         Snapshot { producers, aborted }
     }
@@ -117,7 +118,7 @@ impl LaneObserver for LaneOwner {
         if traces::tracer().is_some() {
             self.shard.writers.appender.trace_commit(commit.sync);
             traces::work("storage.commit", commit.sync, |span| {
-                self.describe(span, commit.bytes as u64);
+                self.add_span_attributes(span, commit.bytes as u64);
                 span.number("streambus.commit.entries", commit.records);
             });
         }
@@ -126,7 +127,7 @@ impl LaneObserver for LaneOwner {
     fn worked(&self, name: &'static str, took: Duration, written_bytes: u64) {
         traces::work(name, took, |span| {
             span.name = format!("storage.{name}").into();
-            self.describe(span, written_bytes);
+            self.add_span_attributes(span, written_bytes);
             if let Some(stats) = self.shard.lanes.get(self.lane).map(|lane| lane.stats()) {
                 span.number("streambus.storage.partitions", stats.partitions);
                 span.number("streambus.storage.tables", stats.tables);

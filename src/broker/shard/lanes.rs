@@ -1,4 +1,4 @@
-//! The lanes of one core.
+//! The lanes of one core. A lane is a directory with one write-ahead log and its tables.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -10,11 +10,11 @@ use streambus_telemetry::DamageReport;
 
 /// An opened lane.
 pub struct OpenedLane {
-    /// Its number.
+    /// The lane's number within its node.
     pub number: u16,
     /// The lane.
     pub lane: Rc<Lane>,
-    /// The partitions that recovery found in it.
+    /// The partitions that recovery found in the lane.
     pub partitions: Vec<RecoveredPartition>,
 }
 
@@ -24,7 +24,7 @@ pub(super) struct Lanes {
     by_number: BTreeMap<u16, Rc<Lane>>,
     /// The lanes whose disks have failed.
     failed: RefCell<BTreeSet<u16>>,
-    /// Partitions that left a lane, which has not durably dropped them yet.
+    /// The logs whose deletion has begun and is not durable yet, by partition and lane number.
     dropping: RefCell<BTreeSet<(PartitionKey, u16)>>,
 }
 
@@ -44,7 +44,7 @@ impl Lanes {
             .filter(|_| !self.has_failed(number))
     }
 
-    /// Also those that have failed.
+    /// All lanes, including those that have failed.
     pub(super) fn each(&self) -> impl Iterator<Item = &Rc<Lane>> {
         self.by_number.values()
     }
@@ -63,22 +63,22 @@ impl Lanes {
         self.failed.borrow().contains(&number)
     }
 
-    /// A lane begins to drop a partition.
+    /// Records that a lane has begun to delete its log of a partition.
     pub(super) fn begin_dropping(&self, key: PartitionKey, lane: u16) {
         self.dropping.borrow_mut().insert((key, lane));
     }
 
-    /// A partition was durably dropped.
+    /// Records that the deletion of that log is durable.
     pub(super) fn dropped(&self, key: PartitionKey, lane: u16) {
         self.dropping.borrow_mut().remove(&(key, lane));
     }
 
-    /// Whether a lane still has records of a partition that has left it.
+    /// Whether a lane is still deleting its log of a partition.
     pub(super) fn is_dropping(&self, key: PartitionKey, lane: u16) -> bool {
         self.dropping.borrow().contains(&(key, lane))
     }
 
-    /// The topics of these partitions.
+    /// The topics of which a lane is still deleting a log.
     pub(super) fn dropping_topics(&self) -> Vec<TopicId> {
         let mut topics: Vec<TopicId> = self
             .dropping

@@ -1,4 +1,7 @@
-//! How sure a core is that its node is still in service.
+//! Decides what a core may still do as a leader, given its node's lease from the controller.
+//!
+//! While the lease is valid, no other node can take over a partition. After the lease ends, the
+//! node is first in doubt and then **cut off**: see [`Certainty`].
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -24,37 +27,39 @@ impl NodeLease {
         self.quorum.replace(quorum);
         self.lease.set(lease);
         let is_cut_off = self.certainty() == Certainty::CutOff;
-        !self.is_cut_off.replace(is_cut_off) && is_cut_off
+        let was_cut_off = self.is_cut_off.replace(is_cut_off);
+        is_cut_off && !was_cut_off
     }
 
     pub(super) fn certainty(&self) -> Certainty {
         self.lease.get().certainty(now().since_start())
     }
 
-    /// Whether this is a node of a cluster that no controller answers.
+    /// Whether this node had lost contact with its cluster's controller at the last renewal.
     pub fn is_cut_off(&self) -> bool {
         self.is_cut_off.get()
     }
 
-    /// What the controller last said of the voters, unless it no longer answers.
+    /// The state of the Raft quorum that the controller last sent. `None` if the node is cut off.
     pub fn quorum(&self) -> Option<Arc<QuorumState>> {
         let last = self.quorum.borrow().clone();
         last.filter(|_| self.certainty() > Certainty::CutOff)
     }
 
-    /// Whether this node is sure enough that it leads a partition to append to it.
+    /// Whether the leader of a partition may append: the node is not cut off, and the partition
+    /// does not wait for a comparison with the object store.
     pub(super) fn may_append(&self, led: &HostedPartition) -> bool {
         self.certainty_of(led) > Certainty::CutOff && !led.awaits_store()
     }
 
-    /// Whether this node must not tell clients where partitions are, so that they ask other nodes.
+    /// Whether this node must withhold partition metadata, so that clients ask other nodes.
     /// See [`Lease::survivor_shows_metadata`] for the exception.
     pub fn hides_metadata(&self) -> bool {
         let lease = self.lease.get();
         self.is_cut_off() && !lease.survivor_shows_metadata(now().since_start())
     }
 
-    /// Whether no other leader can have moved the log start of a partition.
+    /// Whether the log start known here is current, because no other leader can have moved it.
     pub(super) fn knows_the_start(&self, hosted: &HostedPartition) -> bool {
         self.certainty_of(hosted) == Certainty::Sure
             || self.lease.get().is_survivor(now().since_start())
@@ -69,7 +74,8 @@ impl NodeLease {
         }
     }
 
-    /// Whether no consumer can have seen more of a partition than is known to be committed here.
+    /// Whether the high watermark known here is current, so that no consumer can have seen a higher
+    /// one from another leader.
     pub(super) fn knows_the_end(&self, hosted: &HostedPartition) -> bool {
         self.certainty_of(hosted) == Certainty::Sure && !hosted.may_lag_behind_consumers()
     }

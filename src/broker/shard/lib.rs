@@ -3,8 +3,9 @@
 //! Everything here runs on that core. State is borrowed only between two `.await`s, never across
 //! one. After an `.await`, the partition is looked up again, because it may be gone.
 //!
-//! [`Shard`] is made of parts. Each is a type with private fields, and holds the other parts that
-//! it needs. A function takes the parts that it uses. Only an ask gets the whole shard.
+//! [`Shard`] is made of parts. Each part is a type with private fields, and holds the other parts
+//! that it needs. A function takes the parts that it uses. Only an **ask**, which is a request from
+//! one core to another, gets the whole shard.
 //!
 //! | To find out | Look in | Parts |
 //! |---|---|---|
@@ -16,12 +17,12 @@
 //! | how anyone reads records | `reader` | `PartitionReader` |
 //! | what a fetch may see | `asks/read` | `Fetcher` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
-//! | when a log that is no longer a replica goes | `hosted/former` | `FormerReplicas` |
-//! | by which time data and tokens expire | `clock` | `CoreClock` |
+//! | when the log of a removed replica is deleted | `hosted/former` | `FormerReplicas` |
+//! | which clock expires data and tokens | `clock` | `CoreClock` |
 //! | which disks there are | `lanes`, `lane_owner`, `upkeep/space`, `disk_failures` | `Lanes`, `Space` |
 //! | how a partition gets to other nodes | [`replicas`] | `LeaderSide`, `FollowerSide`, `LogChecks`, `LogCuts`, `CacheMarks` |
 //! | how a replica is copied again beside its old log | `replicas/second_logs` | `SecondLogs` |
-//! | how a mirror is written, switched and cut | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
+//! | how a mirror is written, switched and truncated | `asks/append_mirrored`, `asks/settle_mirror` | `MirrorWriter` |
 //! | how backups and links get ends that no transaction crosses | [`cut`] | |
 //! | how a replica gets to another core or disk | `core_moves` | `CoreMoves`, `Copies` |
 //! | how records get to an object store and back | `tiers` | `TierKeeper`, `Tiers`, `TieredLog` |
@@ -31,7 +32,7 @@
 //! | what tenants and clients may spend | `quotas` | `CoreQuotas` |
 //! | who waits for a commit or for records | `waiters` | |
 //! | what a core does in the background | `upkeep` | `Retention`, `TombstoneKeeper`, `InSyncKeeper`, `Checkpoints` |
-//! | how long work lets other clients through | `long_work` | |
+//! | how long work yields to other clients | `long_work` | |
 
 // The futures that answer other cores nest deeper than the default allows.
 #![recursion_limit = "256"]
@@ -118,7 +119,8 @@ pub use tiers::TierStatus;
 pub use upkeep::{DiskSpace, Space};
 pub use upkeep::{gauge, nanos};
 
-/// Sees a lane with its number, and whether it was just opened. The simulator checks deletions so.
+/// A hook with which the simulator checks deletions. The arguments are the metadata, the number of
+/// a lane, the lane, and whether the lane was just opened.
 pub type LaneWatch = Arc<dyn Fn(&NodeView, u16, &Lane, bool) + Send + Sync>;
 
 /// The parts of one core. The shard itself only starts and stops them, passes on the events of the
@@ -142,15 +144,15 @@ pub struct Shard {
     pub clock: Rc<CoreClock>,
     /// Whether this node may lead.
     pub lease: Rc<NodeLease>,
-    /// Whether the core starts, stops or has failed.
+    /// Whether the core is stopping or has failed.
     pub lifecycle: Rc<Lifecycle>,
-    /// The free space on its disks.
+    /// The free space on the core's disks.
     pub space: Rc<Space>,
-    /// The batches that it has refused.
+    /// The batches that the core has refused.
     pub refused: Rc<RefusedBatches>,
     /// The ACLs, and the connections of tenants.
     pub rights: Rc<Rights>,
-    /// What tenants and clients may spend here.
+    /// The quotas of tenants and clients on this core.
     pub quotas: CoreQuotas,
     /// Reads records for clients and other nodes.
     pub fetcher: Fetcher,
@@ -160,9 +162,9 @@ pub struct Shard {
     pub writers: WriterParts,
     /// The parts that replicate.
     pub replicas: ReplicaParts,
-    /// What it knows of other nodes.
+    /// What the core knows of other nodes.
     pub cluster: ClusterParts,
-    /// The way to its coordinators.
+    /// The parts that reach the group and transaction coordinators.
     pub coordinators: CoordinatorParts,
     /// The parts that work in the background.
     pub upkeep: UpkeepParts,
@@ -172,8 +174,8 @@ impl Shard {
     /// Takes over the lanes of a core, with the current image.
     ///
     /// Partitions of deleted topics are dropped. Their deletion is already durable in the metadata.
-    /// Partitions of topics that the image never knew are kept and logged. Those that have left
-    /// their lanes become former replicas.
+    /// Partitions of topics that the image never knew are kept and logged. A log becomes a former
+    /// replica if the metadata no longer assign the partition to the log's lane.
     pub fn new(
         mesh: Mesh<AnyAsk, AnyAnswer>,
         image: NodeView,
@@ -189,9 +191,9 @@ impl Shard {
         }
         let mut recovered = RecoveredPartitions::default();
         let mut lanes = Lanes::default();
-        let mut dead = Vec::new();
+        let mut deleted_logs = Vec::new();
         let mut handovers = Vec::new();
-        let mut moved = Vec::new();
+        let mut former_replicas = Vec::new();
         let mut second_logs = Vec::new();
         for OpenedLane {
             number,
@@ -201,21 +203,23 @@ impl Shard {
         {
             for found in partitions {
                 let key = found.key;
-                let own = image.place(key).map(|place| place.lane_on(image.node()));
-                let has_moved = own.is_some_and(|own| own != Some(number));
-                let moving = image.table::<CoreMove>().get(&(key, image.node(), number));
-                // The controller may have made this copy the replica already.
-                let is_handover = moving.is_some_and(|it| it.stage == MoveStage::HandingOver);
+                let assigned_lane = image.place(key).map(|place| place.lane_on(image.node()));
+                let has_moved = assigned_lane.is_some_and(|lane| lane != Some(number));
+                let core_move = image.table::<CoreMove>().get(&(key, image.node(), number));
+                // During a handover, the controller may have made this copy the replica already.
+                let is_handover = core_move.is_some_and(|it| it.stage == MoveStage::HandingOver);
                 if image.deleted_topics().contains(&key.topic) {
                     tracing::info!(partition = %key, "a lane has a partition that was deleted; it is dropped");
                     lanes.begin_dropping(key, number);
-                    dead.push((key, number));
+                    deleted_logs.push((key, number));
                 } else if let Some(owner) = SideLog::owner(key) {
                     second_logs.push((owner, number));
                 } else if has_moved && !is_handover {
-                    moved.push((number, found));
+                    former_replicas.push((number, found));
                 } else {
-                    handovers.extend(is_handover.then_some(key));
+                    if is_handover {
+                        handovers.push(key);
+                    }
                     recovered.insert((key, number), found);
                 }
             }
@@ -224,9 +228,9 @@ impl Shard {
         let base = BaseParts::new(&mesh, image, lanes, space, metrics);
         let shard = Rc::new_cyclic(|shard| parts::assemble(shard, base, mesh, controller));
         for key in handovers {
-            shard.moves.recovered(key);
+            shard.moves.note_recovered_copy(key);
         }
-        for (lane, found) in moved {
+        for (lane, found) in former_replicas {
             shard.hosting.found_former(lane, found);
         }
         let found: Vec<_> = recovered.keys().map(|(key, _)| *key).collect();
@@ -245,7 +249,7 @@ impl Shard {
             let shard = Rc::clone(&shard);
             opened.start(Rc::new(LaneOwner { shard, lane }));
         }
-        for (key, lane) in dead {
+        for (key, lane) in deleted_logs {
             shard.hosting.drop_partition(key, lane);
         }
         for (key, lane) in second_logs {
@@ -264,12 +268,13 @@ impl Shard {
         self.lanes.working()
     }
 
-    /// Reads this core's view of the metadata. Nothing of it may be held across an `.await`.
-    pub fn image<T>(&self, look: impl FnOnce(&NodeView) -> T) -> T {
-        self.image.with(look)
+    /// Reads this core's view of the metadata. No borrow of the view may span an `.await`.
+    pub fn image<T>(&self, read: impl FnOnce(&NodeView) -> T) -> T {
+        self.image.with(read)
     }
 
-    /// Wakes all requests that wait for a commit on this core, because it may never happen.
+    /// Wakes all requests that wait for a commit on this core. Call this when the commit may never
+    /// happen, as after a disk failure.
     fn wake_writers(&self) {
         self.partitions
             .each(|_, hosted| hosted.waiters().wake_writers());
@@ -284,7 +289,8 @@ impl Shard {
         waiting
     }
 
-    /// Absorbs a delta: creates, deletes and reconfigures partitions and changes their roles.
+    /// Applies a delta of the metadata: creates, deletes and reconfigures partitions, and changes
+    /// their roles.
     pub fn absorb(self: &Rc<Self>, delta: &Delta) {
         let deleted: Vec<Rc<Topic>> = self.image(|image| {
             let ids = delta.changes.iter().filter_map(|change| match change {
@@ -296,8 +302,8 @@ impl Shard {
         });
         self.image(|image| self.rights.absorb(image, delta));
         self.image.absorb(delta);
-        self.cluster.departures.learn(&delta.changes);
-        self.moves.learn(delta);
+        self.cluster.departures.note_fencing(&delta.changes);
+        self.moves.note_changed_moves(delta);
         self.quotas.absorb(delta);
         self.hosting.absorbed(delta, &deleted);
         self.hosting.former().absorbed(delta);
@@ -305,7 +311,8 @@ impl Shard {
         self.replicas.log_reports.absorbed(delta, &self.messenger);
         self.coordinators.observers.absorbed(delta, &deleted);
         self.lifecycle.cluster_changed();
-        // A head may delete records and go, without a commit in between.
+        // A tier head can allow a deletion and then be removed, without a commit in between. The
+        // hook would miss that head if it ran only after commits.
         if let Some(watch) = self.lane_watch.get()
             && delta.edits::<TierHead>().next().is_some()
         {
@@ -334,7 +341,8 @@ impl Shard {
         }
     }
 
-    /// Has a lane shown to `watch` now, after each of its commits, and when a head changes.
+    /// Calls `watch` for each lane: now, after each of the lane's commits, and whenever a tier head
+    /// changes.
     pub fn watch_lanes(&self, watch: Option<LaneWatch>) {
         let Some(watch) = watch else { return };
         for (number, lane) in self.lanes.working() {

@@ -1,4 +1,4 @@
-//! The end of a core, because the node stops or because its disk failed.
+//! The start of a core, and its shutdown because the node stops or a disk has failed.
 
 use std::cell::{Cell, RefCell};
 
@@ -9,13 +9,14 @@ use streambus_shards::yield_now;
 use super::Shard;
 use super::asks::{AwaitStart, BeginStop, ConnectionsClosed};
 
-/// The state of a core that is ending.
+/// Whether a core is stopping or has failed. Tasks can wait for these events, and for changes of
+/// the cluster.
 #[derive(Default)]
 pub struct Lifecycle {
-    /// Why nothing is acknowledged any more: a sync failed, so the node stops.
+    /// The error of a failed sync that stops the node. Nothing is acknowledged after it.
     failure: RefCell<Option<String>>,
     failed: Notify,
-    /// Whether the node stops. A core may learn this before it serves requests.
+    /// Whether the node is stopping. A core may learn this before it serves requests.
     is_stopping: Cell<bool>,
     stop_began: Notify,
     /// The number of cores without connections, while the node stops.
@@ -28,23 +29,23 @@ pub struct Lifecycle {
 impl Lifecycle {
     /// Resolves with the reason when the disk has failed and the node has to end.
     pub async fn failure(&self) -> String {
-        until(&self.failed, || self.failure.borrow().clone()).await
+        wait_until(&self.failed, || self.failure.borrow().clone()).await
     }
 
-    /// Whether the node stops.
+    /// Whether the node is stopping.
     pub fn is_stopping(&self) -> bool {
         self.is_stopping.get()
     }
 
-    /// Waits until the node stops.
+    /// Waits until the node begins to stop.
     pub async fn stop_began(&self) {
-        until(&self.stop_began, || self.is_stopping().then_some(())).await;
+        wait_until(&self.stop_began, || self.is_stopping().then_some(())).await;
     }
 
     /// Waits until this many cores have no connections left.
     async fn all_closed(&self, cores: usize) {
-        let all = || (self.closed_cores.get() >= cores).then_some(());
-        until(&self.core_closed, all).await;
+        let all_are_closed = || (self.closed_cores.get() >= cores).then_some(());
+        wait_until(&self.core_closed, all_are_closed).await;
     }
 
     pub(super) fn fail(&self, reason: String) {
@@ -65,9 +66,10 @@ impl Lifecycle {
         self.cluster_changed.notify_all();
     }
 
-    /// Waits until `seen` returns a value. Checks again after each [`Lifecycle::cluster_changed`].
-    pub async fn watch_cluster<T>(&self, seen: impl Fn() -> Option<T>) -> T {
-        until(&self.cluster_changed, seen).await
+    /// Waits until `check` returns a value. Calls it again after each change of the metadata, of
+    /// the lease, or of a follower's log start.
+    pub async fn watch_cluster<T>(&self, check: impl Fn() -> Option<T>) -> T {
+        wait_until(&self.cluster_changed, check).await
     }
 
     /// Counts a core that has no connections left.
@@ -77,14 +79,14 @@ impl Lifecycle {
     }
 }
 
-/// Waits until `seen` returns a value. Checks again each time `bell` is notified.
-async fn until<T>(bell: &Notify, seen: impl Fn() -> Option<T>) -> T {
+/// Waits until `check` returns a value. Calls it again each time `changed` is notified.
+async fn wait_until<T>(changed: &Notify, check: impl Fn() -> Option<T>) -> T {
     loop {
-        let rung = bell.notified();
-        if let Some(found) = seen() {
+        let notified = changed.notified();
+        if let Some(found) = check() {
             return found;
         }
-        rung.await;
+        notified.await;
     }
 }
 
@@ -94,14 +96,16 @@ impl Shard {
         self.messenger.ask_all(&AwaitStart).await;
     }
 
-    /// Waits until the cluster has accepted this start of the node, which drew `incarnation`.
+    /// Waits until the controller has registered this start of the node, has unfenced the node, and
+    /// has granted a lease. `incarnation` is the random number that identifies this start.
     pub async fn in_service(&self, incarnation: u64) {
         let accepted = || {
             self.image(|image| {
                 let registration = image.registration(image.node());
-                let is_this = registration.is_some_and(|known| known.incarnation == incarnation);
+                let is_registered =
+                    registration.is_some_and(|known| known.incarnation == incarnation);
                 let has_lease = self.lease.certainty() == Certainty::Sure;
-                (is_this && has_lease && image.serves(image.node())).then_some(())
+                (is_registered && has_lease && image.serves(image.node())).then_some(())
             })
         };
         self.lifecycle.watch_cluster(accepted).await;
@@ -115,8 +119,8 @@ impl Shard {
     /// Tells all cores that this one has no connections left, and waits until that is true for
     /// every core. Until then, connections of other cores may still need this one.
     pub async fn all_closed(&self) {
-        // Wait for the answers. Messages that a core has not sent when it ends are lost, and the
-        // others would wait for it until the drain timeout.
+        // Wait for the answers. A core that ends loses its unsent messages, and the other cores
+        // would then wait for this one until the drain timeout.
         self.messenger.ask_all(&ConnectionsClosed).await;
         self.lifecycle.all_closed(self.messenger.cores()).await;
     }
@@ -133,7 +137,7 @@ impl Shard {
 
     /// Waits until the cluster has finalized this version.
     pub async fn reaches_version(&self, version: u8) {
-        let has = || (self.image(|image| image.version()) >= version).then_some(());
-        self.lifecycle.watch_cluster(has).await;
+        let is_reached = || (self.image(|image| image.version()) >= version).then_some(());
+        self.lifecycle.watch_cluster(is_reached).await;
     }
 }

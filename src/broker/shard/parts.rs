@@ -41,7 +41,7 @@ use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space, T
 use super::validation::SchemaChecks;
 use super::verify::Verifications;
 
-/// The parts that need no other. Each further part keeps only those that it uses.
+/// The parts that are built first. Each later part clones only those that it uses.
 #[derive(Clone)]
 pub(super) struct BaseParts {
     pub(super) core: CoreId,
@@ -69,7 +69,7 @@ pub struct WriterParts {
     scans: Rc<Scans>,
 }
 
-/// The parts that keep the replicas of a partition the same.
+/// The parts that replicate partitions between nodes.
 pub struct ReplicaParts {
     pub sources: Rc<ReplicaSources>,
     pub in_sync: Rc<InSyncKeeper>,
@@ -132,7 +132,8 @@ impl BaseParts {
 }
 
 impl WriterParts {
-    /// Refuses produced batches that must be read, and decompress to more than this.
+    /// Sets the most bytes that a produced batch may decompress to. The limit applies only to
+    /// batches that the broker has to decompress.
     pub fn limit_decompression(&self, bytes_max: usize) {
         self.scans.limit(bytes_max);
     }
@@ -164,7 +165,8 @@ impl ReplicaParts {
     }
 }
 
-/// Builds a shard that hosts nothing yet. `shard` will refer to it.
+/// Builds a shard that hosts nothing yet. `shard` is the weak reference to the result, from
+/// [`Rc::new_cyclic`].
 pub(super) fn assemble(
     shard: &Weak<Shard>,
     base: BaseParts,

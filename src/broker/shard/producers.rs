@@ -51,7 +51,7 @@ impl KnownProducers {
         self.ages.replace(ProducerAges::new(bytes_max));
     }
 
-    /// The time of a producer's append.
+    /// The time to record for a producer's append.
     pub(super) fn now_ms(&self) -> i64 {
         self.clock.late_ms()
     }
@@ -69,13 +69,13 @@ impl KnownProducers {
         }
     }
 
-    /// Records that a partition has left, with all its producers.
+    /// Forgets all producers of a partition that has left this core.
     pub(super) fn left(&self, key: PartitionKey) {
         self.ages.borrow_mut().left(key);
     }
 
-    /// Called for a batch that was in order but could not be appended. No later batch of its
-    /// producer may take its place.
+    /// Records a batch that had the right sequence but could not be appended, so that no later
+    /// batch of its producer overtakes it (KAFKA-14920). Does nothing if the memory is used up.
     pub(super) fn keep_order(
         &self,
         partition: &mut Partition,
@@ -91,12 +91,12 @@ impl KnownProducers {
         }
     }
 
-    /// Forgets the oldest producers if all of them take too much memory. One request adds fewer
-    /// producers than one call removes.
+    /// Evicts the oldest producers if the producers take too much memory. One call can evict more
+    /// producers than one request adds.
     pub(super) fn bound(&self) {
         let is_over = self.ages.borrow().is_over();
         if is_over {
-            self.forget(i64::MIN);
+            self.forget_some(i64::MIN);
         }
     }
 
@@ -105,23 +105,25 @@ impl KnownProducers {
         let idle_ms = self
             .image
             .with(|image| image.settings().transactions.producer_id_expiration_ms);
-        while self.forget(now_ms - i64::from(idle_ms)) {
+        while self.forget_some(now_ms - i64::from(idle_ms)) {
             yield_if_needed().await;
         }
     }
 
-    fn forget(&self, expired_ms: i64) -> bool {
+    /// Forgets a bounded number of producers: those that have not written since `expired_ms`, and
+    /// the oldest ones while over the memory limit. Returns whether more may be left to forget.
+    fn forget_some(&self, expired_ms: i64) -> bool {
         let mut ages = self.ages.borrow_mut();
-        let evicted = ages.evicted();
-        let more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
+        let evicted_before = ages.evicted();
+        let may_have_more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
             let hosted = self.partitions.get_mut(key);
             hosted.map_or(ForgetOutcome::Before, |mut hosted| {
                 let partition = &mut hosted.partition;
                 partition.forget_producer(id, idle_since_ms, self.now_ms())
             })
         });
-        let evicted = ages.evicted() - evicted;
+        let evicted = ages.evicted() - evicted_before;
         self.metrics.produce.producers_evicted.increment(evicted);
-        more
+        may_have_more
     }
 }

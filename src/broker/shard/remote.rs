@@ -23,7 +23,7 @@ use super::{asks, verify};
 use crate::Messenger;
 use crate::asks::TransactionLink;
 
-/// A core of another node.
+/// A core of another node: the node's id, and the core's number on that node.
 pub type RemoteCore = (NodeId, u16);
 
 /// A question to a core of another node.
@@ -31,9 +31,9 @@ pub type RemoteCore = (NodeId, u16);
 pub enum Request {
     /// Whether a partition takes part in a transaction.
     ParticipationQuery(ParticipationQuery),
-    /// To end a transaction in these partitions.
+    /// Write the markers that end a transaction in these partitions.
     WriteMarkers(Markers),
-    /// The high watermarks of these partitions.
+    /// Return the high watermarks of these partitions.
     HighWatermarks(Vec<PartitionKey>),
 }
 
@@ -44,16 +44,16 @@ pub struct ParticipationQuery {
     pub transactional_id: Box<str>,
     /// The producer that writes.
     pub producer: ProducerIdAndEpoch,
-    /// The partition that it writes to.
+    /// The partition that the producer writes to.
     pub partition: TopicPartition,
-    /// The client's request. It decides the error code.
+    /// Which request of the client caused the query. The error code depends on that.
     pub asker: Asker,
 }
 
 /// See [`Request::WriteMarkers`].
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Markers {
-    /// The decision.
+    /// The producer, and whether its transaction commits or aborts.
     pub end: TransactionEnd,
     /// Whether the marker's producer epoch is above that of the transaction.
     pub epoch_is_new: bool,
@@ -61,12 +61,12 @@ pub struct Markers {
     pub places: Vec<MarkerPlace>,
 }
 
-/// One result for each partition of a request, with an offset if it asks for one. Empty if the
-/// other node did not answer.
+/// One result for each partition of a request, with an offset if the request asks for offsets.
+/// Empty if the other node did not answer.
 pub type PartitionResults = Vec<Result<Option<Offset>, ErrorCode>>;
 
-/// The connections to the other nodes. They use the shard, so the shard knows them only through
-/// this trait.
+/// The connections to the other nodes. Their crate depends on this one, so the shard knows them
+/// only through this trait.
 pub trait OtherNodes {
     /// Sends a request to a core.
     fn ask(
@@ -75,7 +75,7 @@ pub trait OtherNodes {
         request: Request,
     ) -> Pin<Box<dyn Future<Output = PartitionResults>>>;
 
-    /// Sends an ask to a core, and returns the bytes of its answer. `None` if there is none.
+    /// Sends an ask to a core, and returns the encoded answer. `None` if the core did not answer.
     fn ask_derived(
         &self,
         core: RemoteCore,
@@ -91,12 +91,12 @@ pub trait OtherNodes {
 pub struct NodeConnections(RefCell<Option<Weak<dyn OtherNodes>>>);
 
 impl NodeConnections {
-    /// Whether none were ever registered, as on a node without a cluster.
+    /// Whether no connections were ever registered, as on a standalone node.
     pub(super) fn is_alone(&self) -> bool {
         self.0.borrow().is_none()
     }
 
-    /// The connections, while this core has them.
+    /// The connections. `None` before they are registered, and after they are dropped.
     pub(super) fn get(&self) -> Option<Rc<dyn OtherNodes>> {
         self.0.borrow().as_ref().and_then(Weak::upgrade)
     }
@@ -115,8 +115,8 @@ impl NodeConnections {
     }
 }
 
-/// Answers another node. Never asks a further one, so that two nodes that disagree on the
-/// leader do not ask each other forever.
+/// Answers a request of another node. Never forwards the request, so that two nodes that disagree
+/// on the leader do not ask each other forever.
 pub async fn answer_remote(
     transactions: &TransactionLink,
     messenger: &Messenger,
@@ -175,7 +175,8 @@ pub async fn write_markers(messenger: &Messenger, markers: Markers) -> Vec<Marke
     written.into_iter().map(|one| one.map(drop)).collect()
 }
 
-/// Sends each leader a request with its items. The results are in the order of the items.
+/// Groups items by the leader of their partition, and sends all leaders their requests at once. The
+/// results are in the order of the items. An item without an answer gets `NOT_LEADER_OR_FOLLOWER`.
 async fn ask_leaders<T: Copy>(
     messenger: &Messenger,
     items: &[T],
@@ -184,20 +185,21 @@ async fn ask_leaders<T: Copy>(
 ) -> PartitionResults {
     let mut outcomes = vec![Err(ErrorCode::NotLeaderOrFollower); items.len()];
     let mut by_core: BTreeMap<Option<RemoteCore>, Vec<usize>> = BTreeMap::new();
-    for (nth, item) in items.iter().enumerate() {
+    for (index, item) in items.iter().enumerate() {
+        // `None` stands for this node.
         let core = messenger.image.remote_leader(key(item));
-        by_core.entry(core).or_default().push(nth);
+        by_core.entry(core).or_default().push(index);
     }
     let mut asked = Vec::with_capacity(by_core.len());
-    for (core, numbers) in by_core {
-        let request = request(numbers.iter().map(|nth| items[*nth]).collect());
+    for (core, indexes) in by_core {
+        let request = request(indexes.iter().map(|index| items[*index]).collect());
         let messenger = messenger.clone();
         let answer = spawn(async move { messenger.request_at(core, request).await });
-        asked.push((numbers, answer));
+        asked.push((indexes, answer));
     }
-    for (numbers, answer) in asked {
-        for (nth, outcome) in numbers.into_iter().zip(answer.await) {
-            outcomes[nth] = outcome;
+    for (indexes, answer) in asked {
+        for (index, outcome) in indexes.into_iter().zip(answer.await) {
+            outcomes[index] = outcome;
         }
     }
     outcomes

@@ -35,7 +35,7 @@ pub trait RemoteAsk: Into<AnyRemoteAsk> {
     fn answer(self, shard: Rc<Shard>) -> impl Future<Output = Self::Answer>;
 }
 
-/// Declares all that exists once for each ask.
+/// Generates [`AnyRemoteAsk`], its dispatch, and a golden test of each answer, from a list of asks.
 macro_rules! remote_asks {
     ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal;)*) => {
         $($(#[$when])* pub use $module::$name;)*
@@ -48,7 +48,8 @@ macro_rules! remote_asks {
         }
 
         impl AnyRemoteAsk {
-            /// The bytes of this core's answer. Boxed, so that only this crate compiles the work.
+            /// Runs the ask on this core, and returns the encoded answer. The future is boxed, so
+            /// that only this crate compiles it.
             pub fn answer(self, shard: Rc<Shard>) -> Pin<Box<dyn Future<Output = Vec<u8>>>> {
                 match self {
                     $($(#[$when])* Self::$name(ask) => Box::pin(async move {
@@ -82,8 +83,8 @@ macro_rules! remote_asks {
     };
 }
 
-// A line has the ask's number between nodes, and the first cluster version that sends it. A number
-// is never used again.
+// Each line has the ask's number on the wire, and the first cluster version that sends the ask. The
+// number of a removed ask is never used again.
 remote_asks! {
     50 => tenant_connections::CountNodeConnections since 2;
     60 => messages::ExchangeQuotas since 2;

@@ -1,9 +1,9 @@
 //! The roles that this core has for partitions, and who is informed of changes.
 //!
 //! A core hosts a partition whose log is on one of its lanes, as the leader or as a follower.
-//! Absorbing a delta of the metadata creates [`RoleEvent`]s. They start and stop the coordinators.
-//! Producers and replicas are part of the hosted partition and change with its role. Retention
-//! reads the role at each pass.
+//! Absorbing a delta of the metadata creates [`RoleEvent`]s, which start and stop the coordinators.
+//! Other state needs no events. The producer and replica state are part of the hosted partition,
+//! and change with its role. Retention reads the role at each pass.
 
 use std::cell::RefCell;
 use std::future::Future;
@@ -28,7 +28,7 @@ use super::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
 /// The role of a core for a partition that it hosts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Role {
-    /// Clients produce to it and fetch from it here.
+    /// This core leads the partition, and serves its producers and consumers.
     Leader(LeaderEpoch),
     /// Copies the log of the leader, which is on another node.
     Follower(LeaderEpoch, NodeId),
@@ -37,7 +37,7 @@ pub(super) enum Role {
 impl Role {
     /// The role of `node` for the partition at this place. `None` if the node has no replica of it.
     pub(super) fn of(node: NodeId, place: &PartitionPlace) -> Option<Role> {
-        // Without a replica in sync, the last leader waits for an election as the others do.
+        // If the ISR is empty, the last leader waits for an election like a follower.
         if place.leader == node && !place.in_sync.is_empty() {
             Some(Role::Leader(place.leader_epoch))
         } else if place.lane_on(node).is_some() {
@@ -47,7 +47,7 @@ impl Role {
         }
     }
 
-    /// The other node that leads. `None` if this one does.
+    /// The leader's node. `None` if this node leads.
     pub(crate) fn leader(self) -> Option<NodeId> {
         match self {
             Role::Leader(_) => None,
@@ -80,14 +80,14 @@ impl RoleEvent {
         before: Option<Role>,
         now: Option<Role>,
     ) -> impl Iterator<Item = RoleEvent> {
-        let begins = |role| match role {
+        let begin_event = |role| match role {
             Role::Leader(epoch) => RoleEvent::BecameLeader(key, epoch),
             Role::Follower(epoch, leader) => RoleEvent::BecameFollower(key, epoch, leader),
         };
-        let changes = before != now;
+        let has_changed = before != now;
         let ended = before.map(|_| RoleEvent::Resigned(key));
-        let begun = now.map(begins);
-        ended.into_iter().chain(begun).filter(move |_| changes)
+        let begun = now.map(begin_event);
+        ended.into_iter().chain(begun).filter(move |_| has_changed)
     }
 }
 
@@ -102,43 +102,43 @@ pub trait LeadershipObserver {
     /// This core now leads a partition of the topic. `log` reads and writes its log.
     fn became_leader(&self, log: LeaderLog);
 
-    /// This core no longer leads the partition, or no longer under the same epoch. Its
-    /// [`LeaderLog`] fails from now on. Also called for a partition that this core followed.
+    /// This core no longer leads the partition, or no longer under the same leader epoch. The
+    /// partition's [`LeaderLog`] fails from now on. Also called when a follower's role ends.
     fn resigned(&self, key: PartitionKey);
 
     /// Handles a request that arrived on another core of this node.
     fn handle(self: Rc<Self>, request: Box<CoordinatorRequest>) -> AnswerFuture;
 
-    /// The partition that keeps the state of a group, if this coordinates groups.
+    /// The partition of `__consumer_offsets` for a group. Only the group coordinator returns one.
     fn partition_of_group(&self, _group: &str) -> Option<PartitionKey> {
         None
     }
 
-    /// Answers a session of a share group's member, if this coordinates groups.
+    /// Advises a share session how many records to hand out. Only the group coordinator does so.
     fn advise(self: Rc<Self>, _about: AboutMember) -> Pin<Box<dyn Future<Output = SessionAdvice>>> {
         Box::pin(std::future::ready(SessionAdvice::None))
     }
 
-    /// Does the part of a cut that concerns coordinators of this kind.
+    /// Carries out this coordinator's part of one step of a cut: see [`crate::cut`].
     fn take_cut_step(self: Rc<Self>, _step: CutStep) -> Pin<Box<dyn Future<Output = CutFindings>>> {
         Box::pin(std::future::ready(CutFindings::default()))
     }
 
-    /// The core's image has absorbed this delta. `deleted` are the topics that it deleted.
+    /// The core's image has absorbed this delta. `deleted` are the topics that the delta deleted.
     fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]);
 
-    /// The marker of a transaction was appended to a partition of the topic. It is committed
-    /// together with everything before `log_end`.
+    /// The marker of a transaction was appended to a partition of the topic. The marker is
+    /// committed once the high watermark reaches `log_end`.
     fn transaction_ended(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset);
 
-    /// Updates the observer's metrics, without a long pause. Called twice a second.
+    /// Updates the observer's metrics. Called twice a second, so it must be quick.
     fn report(&self) {}
 }
 
 /// The observers of one core, with the names of their topics.
 pub struct Observers {
     all: RefCell<Vec<(&'static str, Weak<dyn LeadershipObserver>)>>,
-    /// Only for the logs that observers get.
+    /// Used only to create the [`LeaderLog`]s that observers get.
     shard: Weak<Shard>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -154,7 +154,7 @@ impl Observers {
         }
     }
 
-    /// Tells all observers what has changed.
+    /// Passes a delta of the metadata to all observers.
     pub(super) fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
         let observers = self.all.borrow().clone();
         for observer in observers
@@ -173,15 +173,20 @@ impl Observers {
         }
     }
 
-    /// The observers of a topic that still exist.
+    /// The observers of a topic, except those that were dropped.
     pub(super) fn of(&self, topic: &str) -> Vec<Rc<dyn LeadershipObserver>> {
         let observers = self.all.borrow();
         let own = observers.iter().filter(|(name, _)| *name == topic);
         own.filter_map(|(_, observer)| observer.upgrade()).collect()
     }
 
-    fn give_log(&self, observer: &dyn LeadershipObserver, key: PartitionKey, epoch: LeaderEpoch) {
-        // Without the shard, the core is ending.
+    fn notify_became_leader(
+        &self,
+        observer: &dyn LeadershipObserver,
+        key: PartitionKey,
+        epoch: LeaderEpoch,
+    ) {
+        // If the shard is gone, the core is shutting down.
         if let Some(shard) = self.shard.upgrade() {
             observer.became_leader(LeaderLog::new(shard, key, epoch));
         }
@@ -202,12 +207,12 @@ impl Observers {
                 .filter(|_| Some(key.topic) == topic);
             let epoch = led.map(|led| led.partition.leader_epoch());
             if let Some(epoch) = epoch {
-                self.give_log(observer.as_ref(), key, epoch);
+                self.notify_became_leader(observer.as_ref(), key, epoch);
             }
         }
     }
 
-    /// Tells those who observe a partition's topic that a marker was appended.
+    /// Notifies the observers of a partition's topic that a transaction marker was appended.
     pub(super) fn tell_of_end(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset) {
         let topic = self
             .image
@@ -218,13 +223,13 @@ impl Observers {
         }
     }
 
-    /// Tells those who observe a topic what changed.
+    /// Notifies the observers of a topic that this core has gained or lost roles.
     pub(super) fn tell(&self, topic: &str, events: &[RoleEvent]) {
         for observer in self.of(topic) {
             for event in events {
                 match *event {
                     RoleEvent::BecameLeader(key, epoch) => {
-                        self.give_log(observer.as_ref(), key, epoch);
+                        self.notify_became_leader(observer.as_ref(), key, epoch);
                     }
                     RoleEvent::Resigned(key) => observer.resigned(key),
                     RoleEvent::BecameFollower(..) => {}

@@ -1,12 +1,12 @@
-//! Whose turn it is to decompress a produced batch.
+//! Queues the produced batches that must be decompressed.
 //!
-//! Decompressing takes memory, so a core does it for only two batches at a time: one of the usual
-//! size, and one that has turned out larger. So a large batch delays usual ones only until that is
-//! known.
+//! Decompressing takes memory, so a core does it for only two batches at a time: one **short**
+//! batch, which decompresses to at most `SHORT_BYTES_MAX`, and one **long** batch. Each batch is
+//! tried as a short one first. So a long batch delays short ones only until it passes that limit.
 //!
-//! The work is charged to the connection that sent the batch: it has one batch in these queues at a
-//! time. So a connection with many batches takes turns with the others. Later batches of the same
-//! partition still wait for its batches, whoever sent them.
+//! A connection has one batch in these queues at a time, so a connection with many batches takes
+//! turns with the others. Later batches of the same partition still wait for the earlier ones,
+//! whoever sent them.
 
 use std::borrow::Cow;
 use std::cell::{Cell, RefCell};
@@ -25,7 +25,7 @@ use super::inspect::SHORT_BYTES_MAX;
 
 /// Work that reads all records of a batch.
 pub(super) trait Scan {
-    /// What it finds if the batch passes.
+    /// The result for a batch that passes the scan.
     type Outcome;
 
     /// Whether the scan needs memory besides the batch.
@@ -34,17 +34,17 @@ pub(super) trait Scan {
     /// Scans all records in steps, and yields between them.
     async fn within(&self, limits: DecompressLimits) -> Result<Self::Outcome, AppendRefusal>;
 
-    /// Whether the batch is known to be larger than usual without a scan.
+    /// Whether the batch is known to be long without a scan.
     fn is_long(&self) -> bool {
         false
     }
 
-    /// As [`Scan::within`] the limits of any batch.
+    /// Like [`Scan::within`], with the default limits.
     async fn in_steps(&self) -> Result<Self::Outcome, AppendRefusal> {
         self.within(DecompressLimits::default()).await
     }
 
-    /// As [`Scan::within`], but returns `None` if the batch is larger than usual.
+    /// Like [`Scan::within`], but gives up and returns `None` if the batch is long.
     async fn if_short(
         &self,
         limits: DecompressLimits,
@@ -63,7 +63,7 @@ pub(super) trait Scan {
     }
 }
 
-/// The records of a batch without their compression.
+/// The decompressed records of a batch. Yields between the steps of the decompression.
 pub(super) async fn payload<'a>(
     batch: &BatchView<'a>,
     limits: DecompressLimits,
@@ -85,12 +85,13 @@ pub(super) async fn payload<'a>(
     Ok(Cow::Owned(payload))
 }
 
-/// The queues of one core. That for large batches is in the lanes, because searches by time use it.
+/// The decompression queues of one core. The queue for long batches belongs to the lanes, because
+/// look-ups by timestamp use it too.
 #[derive(Default)]
 pub(super) struct Scans {
-    /// The batches of each connection that has any. The first one is in a queue of the core.
+    /// The waiting batches of each connection. Only the first of each is in a queue of the core.
     by_connection: RefCell<FxHashMap<ConnectionKey, Rc<Line>>>,
-    /// Batches that may have the usual size.
+    /// The queue for batches that may be short.
     short: Rc<Line>,
     limits: Cell<DecompressLimits>,
 }
@@ -104,8 +105,10 @@ impl Scans {
         });
     }
 
-    /// Scans the records of a batch. Keep the returned turn until the batch is in the log. Do not
-    /// cancel this, or the connection's empty queue stays.
+    /// Scans the records of a batch. Also returns the batch's turn in a queue, if it needed one.
+    /// Hold that turn until the batch is in the log, because the turn bounds the memory in use.
+    ///
+    /// Do not cancel this future, or the connection's empty queue is never removed.
     pub(super) async fn scan<S: Scan>(
         &self,
         connection: ConnectionKey,
@@ -115,22 +118,23 @@ impl Scans {
         if !inspection.takes_memory() {
             return Ok((inspection.in_steps().await?, None));
         }
-        let own = Rc::clone(
+        let connection_queue = Rc::clone(
             self.by_connection
                 .borrow_mut()
                 .entry(connection)
                 .or_default(),
         );
-        let place = own.join();
+        let place = connection_queue.join();
         place.first().await;
         let scanned = self.decompress(inspection, lane).await;
         drop(place);
-        if own.is_empty() {
+        if connection_queue.is_empty() {
             self.by_connection.borrow_mut().remove(&connection);
         }
         scanned.map(|(batch, turn)| (batch, Some(turn)))
     }
 
+    /// Scans a batch in the short queue, and again in the long queue if it turns out to be long.
     async fn decompress<S: Scan>(
         &self,
         inspection: &S,

@@ -144,7 +144,7 @@ impl Appender {
         );
         let outcomes = self.committed(pending).await;
         let times = &self.commit_times;
-        let stages = appended.map(|appended| times.stages((appended, now()), is_replicated));
+        let stages = appended.map(|appended| times.stages(appended, now(), is_replicated));
         (outcomes, stages.unwrap_or_default())
     }
 }

@@ -9,8 +9,8 @@ use crate::producers::KnownProducers;
 use crate::replicas::{FollowerSide, LogCuts, ReplicaSources};
 use crate::roles::Observers;
 
-/// A second set of the parts that a follower needs. So no client, quota or retention meets a copy,
-/// and a core may have a replica and its copy at once.
+/// A second set of the parts that a follower needs, only for the copies of moves. Clients, quotas
+/// and retention therefore never see a copy, and a core can host a replica and its copy at once.
 pub(crate) struct Copies {
     pub(crate) partitions: Rc<Partitions>,
     pub(crate) producers: Rc<KnownProducers>,

@@ -19,16 +19,16 @@ use crate::Shard;
 use crate::asks::{MoveObstacle, MovedBatches, ReadForMove};
 use crate::replicas::{Content, ReplicateRequest, Source};
 
-/// How long a partition may stand still for a handover. It takes two changes of the metadata and a
-/// sync. This is half of the time after which a follower leaves its ISR by default.
+/// How long a handover may keep a partition from taking records. A handover needs two changes of
+/// the metadata and a sync. This is half of the default time after which a follower leaves the ISR.
 const HANDOVER_MAX: Duration = Duration::from_secs(5);
-/// How long a move rests after a failure.
+/// How long a move pauses after a failure.
 const RETRY_AFTER: Duration = Duration::from_secs(10);
-/// How long it rests while a lane or the controller is busy.
-const LOOK_AGAIN_AFTER: Duration = Duration::from_millis(20);
-/// How long it rests while its lane keeps a former replica.
-const KEPT_LOOK_AFTER: Duration = Duration::from_millis(250);
-/// How often a handover looks whether the copy is durable.
+/// How long a move pauses while a lane or the controller is busy.
+const BUSY_PAUSE: Duration = Duration::from_millis(20);
+/// How long a move pauses while its lane still has the log of an earlier assignment.
+const OLD_LOG_PAUSE: Duration = Duration::from_millis(250);
+/// How often a handover checks whether the copy is durable.
 const POLL_EVERY: Duration = Duration::from_millis(1);
 /// The least time between two warnings of a core.
 const WARN_EVERY: Duration = Duration::from_secs(30);
@@ -43,52 +43,54 @@ struct MoveJob {
 
 /// How far a copy is after one answer of the old core.
 enum CopyProgress {
-    /// It has not got all batches of the answer.
+    /// The copy did not grow, or is not taking batches now.
     Stalled,
-    /// The replica has more.
+    /// The copy grew, and the replica has more records.
     Behind,
-    /// It has all that was durable in the replica.
+    /// The copy has all records that were durable in the replica.
     CaughtUp,
-    /// It has everything, durably, and the replica stands still in this handover.
+    /// The copy has synced everything, and the replica takes no more records. The index is that of
+    /// the delta that began the handover.
     Complete(MetadataIndex),
 }
 
 struct Mover {
     shard: Rc<Shard>,
-    warned: Cell<Option<Instant>>,
+    /// When the last warning was logged.
+    warned_at: Cell<Option<Instant>>,
 }
 
 /// Carries out moves until the node stops. Call this once the cluster has accepted this start.
 pub async fn keep_moving(shard: Rc<Shard>) {
     let mover = Mover {
         shard: Rc::clone(&shard),
-        warned: Cell::new(None),
+        warned_at: Cell::new(None),
     };
     shard.moves.has_begun.set(true);
     shard.moves.have_changed.set(true);
     let mut jobs = Vec::new();
-    let mut resting: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
+    let mut paused_until: BTreeMap<(PartitionKey, u16), Instant> = BTreeMap::new();
     while !shard.lifecycle.is_stopping() {
         let changed = shard.moves.changed.notified();
         if shard.moves.have_changed.take() {
             jobs = mover.jobs();
         }
-        resting.retain(|_, until| *until > now());
-        // A partition stands still during its handover, so that never rests.
+        paused_until.retain(|_, until| *until > now());
+        // A handover never pauses, because its partition takes no records meanwhile.
         let is_due = |job: &&MoveJob| {
             job.record.stage == MoveStage::HandingOver
-                || !resting.contains_key(&(job.key, job.lane))
+                || !paused_until.contains_key(&(job.key, job.lane))
         };
         let Some(job) = jobs.iter().find(is_due).copied() else {
-            match resting.values().min() {
+            match paused_until.values().min() {
                 Some(until) => either(changed, sleep(until.since(now()))).await,
                 None => changed.await,
             }
             continue;
         };
         drop(changed);
-        if let Some(rest) = mover.step(job).await {
-            resting.insert((job.key, job.lane), now() + rest);
+        if let Some(pause) = mover.run_step(job).await {
+            paused_until.insert((job.key, job.lane), now() + pause);
         }
         yield_if_needed().await;
     }
@@ -113,33 +115,34 @@ impl Mover {
         jobs
     }
 
-    /// Does a part of a move. Returns how long the move should rest.
-    async fn step(&self, job: MoveJob) -> Option<Duration> {
+    /// Runs the next step of a move. Returns how long the move should pause before the one after.
+    async fn run_step(&self, job: MoveJob) -> Option<Duration> {
         let shard = &self.shard;
         let key = job.key;
         let is_dropping = shard.lanes.is_dropping(key, job.lane);
         match job.record.stage {
-            // The controller ends the move once it knows.
+            // The controller ends the move once it learns of the failed disk.
             _ if shard.lanes.has_failed(job.lane) => {
                 shard.moves.have_changed.set(true);
                 None
             }
             MoveStage::HandingOver => self.hand_over(job).await,
-            _ if is_dropping => Some(LOOK_AGAIN_AFTER),
-            _ if self.keeps_old_log(job) => Some(KEPT_LOOK_AFTER),
-            MoveStage::Dropping => self.advance(job, MoveStep::Forward).await,
+            _ if is_dropping => Some(BUSY_PAUSE),
+            _ if self.keeps_old_log(job) => Some(OLD_LOG_PAUSE),
+            MoveStage::Dropping => self.submit_step(job, MoveStep::Forward).await,
             MoveStage::Copying if self.needs_later_version(key) => {
-                self.advance(job, MoveStep::Back).await
+                self.submit_step(job, MoveStep::Back).await
             }
+            // A copy from before the restart is not trusted.
             MoveStage::Copying if shard.moves.recovered.borrow_mut().remove(&key) => {
-                self.discard(job)
+                self.discard_copy(job)
             }
-            MoveStage::Copying => match self.copy(key).await {
+            MoveStage::Copying => match self.copy_next_batches(key).await {
                 Ok(CopyProgress::Behind) => None,
-                Ok(CopyProgress::Stalled) | Err(MoveObstacle::NotReady) => Some(LOOK_AGAIN_AFTER),
-                Ok(_) => self.advance(job, MoveStep::Forward).await,
-                Err(MoveObstacle::Differs) => self.discard(job),
-                Err(MoveObstacle::Failed(reason)) => Some(self.failed(key, &reason)),
+                Ok(CopyProgress::Stalled) | Err(MoveObstacle::NotReady) => Some(BUSY_PAUSE),
+                Ok(_) => self.submit_step(job, MoveStep::Forward).await,
+                Err(MoveObstacle::Differs) => self.discard_copy(job),
+                Err(MoveObstacle::Failed(reason)) => Some(self.log_failure(key, &reason)),
             },
         }
     }
@@ -165,14 +168,15 @@ impl Mover {
             && from.is_some_and(|lane| shard.lanes.get(lane).is_some())
     }
 
-    /// Makes the copy the replica, or lets the old one work again.
+    /// Copies the last records, and asks the controller to make the copy the replica. If that fails
+    /// or takes too long, asks it to put the old replica back into service.
     async fn hand_over(&self, job: MoveJob) -> Option<Duration> {
         let complete = async {
             if self.shard.moves.recovered.borrow().contains(&job.key) {
                 return Err(MoveObstacle::Differs);
             }
             while self.is_current(job) {
-                match self.copy(job.key).await? {
+                match self.copy_next_batches(job.key).await? {
                     CopyProgress::Complete(since) if since == job.record.since => return Ok(()),
                     CopyProgress::Behind => {}
                     _ => sleep(POLL_EVERY).await,
@@ -180,18 +184,18 @@ impl Mover {
             }
             Err(MoveObstacle::NotReady)
         };
-        let rest = match timeout(HANDOVER_MAX, complete).await {
-            Ok(Ok(())) => return self.advance(job, MoveStep::Forward).await,
-            Ok(Err(MoveObstacle::Differs | MoveObstacle::NotReady)) => LOOK_AGAIN_AFTER,
-            Ok(Err(MoveObstacle::Failed(reason))) => self.failed(job.key, &reason),
-            Err(_) => self.failed(job.key, "the disk is too slow for the last records"),
+        let pause = match timeout(HANDOVER_MAX, complete).await {
+            Ok(Ok(())) => return self.submit_step(job, MoveStep::Forward).await,
+            Ok(Err(MoveObstacle::Differs | MoveObstacle::NotReady)) => BUSY_PAUSE,
+            Ok(Err(MoveObstacle::Failed(reason))) => self.log_failure(job.key, &reason),
+            Err(_) => self.log_failure(job.key, "the disk is too slow for the last records"),
         };
-        self.advance(job, MoveStep::Back).await;
-        Some(rest)
+        self.submit_step(job, MoveStep::Back).await;
+        Some(pause)
     }
 
     /// Appends the next batches of the replica to its copy.
-    async fn copy(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
+    async fn copy_next_batches(&self, key: PartitionKey) -> Result<CopyProgress, MoveObstacle> {
         let shard = &self.shard;
         let copy = shard
             .copies
@@ -211,25 +215,23 @@ impl Mover {
             core: from.0,
             outbox: Rc::clone(&shard.moves.outbox),
         };
-        // A follower takes batches only after it has asked. Here each request is that question.
+        // A follower takes batches only after it has asked for a log comparison. `next_ack` moves
+        // the copy past that step. Its message is not needed, because `ReadForMove` has the tail.
         source.outbox.take();
         shard.copies.follower.next_ack(&source, key);
-        let tail = self.tail(key).ok_or(MoveObstacle::NotReady)?;
+        let tail = self.copy_tail(key).ok_or(MoveObstacle::NotReady)?;
         let answer = shard
             .messenger
             .ask(from, Box::new(ReadForMove { key, tail }))
             .await;
         let mut moved = answer.unwrap_or(Err(MoveObstacle::NotReady))?;
         if let Some(producers) = moved.producers.take() {
-            shard
-                .copies
-                .follower
-                .restart_at(key, (moved.from, producers));
+            shard.copies.follower.restart_at(key, moved.from, producers);
             return Ok(CopyProgress::Stalled);
         }
         let hosted = shard.copies.partitions.get(key);
         let leader_epoch = hosted.map(|hosted| hosted.partition.leader_epoch());
-        // The epoch may have changed meanwhile, and then the copy asks again.
+        // If the leader epoch has changed meanwhile, the copy must pass that step again.
         shard.copies.follower.next_ack(&source, key);
         let request = ReplicateRequest {
             key,
@@ -245,12 +247,14 @@ impl Mover {
         Ok(self.progress(key, tail, &moved))
     }
 
-    fn tail(&self, key: PartitionKey) -> Option<LogTail> {
+    /// The end of the copy. `None` if there is no copy, or if it is being truncated.
+    fn copy_tail(&self, key: PartitionKey) -> Option<LogTail> {
         let hosted = self.shard.copies.partitions.get(key);
         let hosted = hosted.filter(|hosted| !hosted.is_being_cut())?;
         Some(hosted.tail_at(key, hosted.partition.log_end()))
     }
 
+    /// Compares the copy with the replica. `before` is the end of the copy before the last answer.
     fn progress(&self, key: PartitionKey, before: LogTail, moved: &MovedBatches) -> CopyProgress {
         let hosted = self.shard.copies.partitions.get(key);
         let Some(hosted) = hosted.filter(|hosted| hosted.is_replicating()) else {
@@ -261,7 +265,8 @@ impl Mover {
         if planted::on("hand-over-an-unsynced-copy") {
             durable_end = log.log_end();
         }
-        let has_all = (log.log_end(), durable_end) == (moved.end, moved.end)
+        let has_all = log.log_end() == moved.end
+            && durable_end == moved.end
             && log.log_start() >= moved.positions.log_start;
         match moved.is_final_in {
             Some(since) if has_all => CopyProgress::Complete(since),
@@ -271,6 +276,7 @@ impl Mover {
         }
     }
 
+    /// Whether the metadata still have this move, in the same stage.
     fn is_current(&self, job: MoveJob) -> bool {
         let moving = self
             .shard
@@ -278,16 +284,19 @@ impl Mover {
         moving == Some((job.lane, job.record))
     }
 
-    /// Drops a copy, so that it begins anew. Never during a handover: it may be the replica soon.
-    fn discard(&self, job: MoveJob) -> Option<Duration> {
+    /// Drops a copy, so that the move starts over. This is not allowed during a handover, when the
+    /// controller may be about to make the copy the replica.
+    fn discard_copy(&self, job: MoveJob) -> Option<Duration> {
         assert_eq!(job.record.stage, MoveStage::Copying);
-        self.is_current(job).then(|| {
-            self.shard.hosting.give_up_copy(job.key);
-            LOOK_AGAIN_AFTER
-        })
+        if !self.is_current(job) {
+            return None;
+        }
+        self.shard.hosting.give_up_copy(job.key);
+        Some(BUSY_PAUSE)
     }
 
-    async fn advance(&self, job: MoveJob, step: MoveStep) -> Option<Duration> {
+    /// Asks the controller to take a move one stage forward or back. Returns a pause if it refuses.
+    async fn submit_step(&self, job: MoveJob, step: MoveStep) -> Option<Duration> {
         let command = AdvanceCoreMove {
             lane: (job.key, self.shard.image(NodeView::node), job.lane),
             since: job.record.since,
@@ -295,20 +304,20 @@ impl Mover {
         };
         // After a refusal, the metadata show what to do next.
         if self.shard.messenger.submit(command.into()).await.is_err() {
-            sleep(LOOK_AGAIN_AFTER).await;
-            return Some(LOOK_AGAIN_AFTER);
+            sleep(BUSY_PAUSE).await;
+            return Some(BUSY_PAUSE);
         }
         None
     }
 
-    /// Logs a failure. Returns how long the move rests.
-    fn failed(&self, key: PartitionKey, reason: &str) -> Duration {
+    /// Logs a failure, unless one was logged recently. Returns how long the move should pause.
+    fn log_failure(&self, key: PartitionKey, reason: &str) -> Duration {
         if self
-            .warned
+            .warned_at
             .get()
             .is_none_or(|at| at.elapsed() >= WARN_EVERY)
         {
-            self.warned.set(Some(now()));
+            self.warned_at.set(Some(now()));
             let topic = self
                 .shard
                 .image(|image| image.topic_by_id(key.topic).cloned());

@@ -24,7 +24,7 @@ use streambus_telemetry::{CoreMetrics, TopicMetrics};
 
 use super::former::{FormerReplica, FormerReplicas, LogInLane};
 use super::{HostedPartition, Partitions, RecoveredPartitions, TrafficMarks, saved_producers};
-use crate::core_moves::{Copies, CoreMoves, Holding};
+use crate::core_moves::{Copies, CoreMoves, Holding, Holdings};
 use crate::image::CoreImage;
 use crate::lanes::Lanes;
 use crate::lifecycle::Lifecycle;
@@ -267,7 +267,7 @@ impl Hosting {
             let Some(place) = topic.partition(index) else {
                 continue;
             };
-            let [own, copy] = self.moves.held_here(key, place);
+            let Holdings { replica: own, copy } = self.moves.held_here(key, place);
             events.extend(self.follow_lanes(key, own, copy));
             // A copy is trusted only in the process that wrote it.
             let copy = copy.filter(|(lane, _)| !self.former.has((key, *lane)));

@@ -9,11 +9,11 @@ use streambus_proto::partition::PartitionKey;
 use super::RemoteAsk;
 use crate::Shard;
 
-/// Asks about the replicas with these topic ids and indexes.
+/// Asks how far replicas have compacted. Each is named by its topic id and partition index.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct FindCompactedEnds(Vec<([u8; 16], i32)>);
 
-/// The answer to [`FindCompactedEnds`], in its order. An unknown end is 0.
+/// The answer to [`FindCompactedEnds`], in the order of the ask. An unknown end is 0.
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CompactedEnds(Vec<i64>);
 

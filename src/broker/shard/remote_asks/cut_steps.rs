@@ -1,4 +1,5 @@
-//! The steps of a cut on one core. [`crate::cut`] puts them in order.
+//! One core's steps in taking a **cut**: partition ends and group offsets that no transaction
+//! crosses. [`crate::cut`] runs the steps in order.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -12,9 +13,12 @@ use streambus_shards::Traffic;
 
 use super::RemoteAsk;
 use crate::asks::Ask;
+use crate::hosted::Partitions;
+use crate::lease::NodeLease;
 use crate::{LongWork, Shard};
 
-/// The stored names of some topics. Many cores get a copy, so they are one text.
+/// The stored names of some topics, separated by spaces. Many cores get a copy, and one string is
+/// cheaper to copy than a list.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TopicList(String);
 
@@ -29,18 +33,18 @@ impl TopicList {
     }
 }
 
-/// What a core does for a cut. A number names the cut.
+/// What a core does for a cut. The number in `Hold` and `Release` identifies the cut.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum CutStep {
-    /// Says whether it could hold the commits of these topics.
+    /// Asks whether the transaction coordinators could hold back the commits of these topics.
     Probe(TopicList),
-    /// Holds them, and answers once the earlier commits have their markers.
+    /// Holds back those commits, and answers once the earlier commits have written their markers.
     Hold(u64, TopicList),
     /// Reads the offsets that transactional groups have in these topics.
     ReadGroups(TopicList),
     /// Reads the ends of the partitions with these topic ids and indexes.
     ReadEnds(Vec<([u8; 16], i32)>),
-    /// Ends the hold, and says whether it has lasted.
+    /// Ends the hold, and says whether the hold was uninterrupted.
     Release(u64),
 }
 
@@ -49,7 +53,8 @@ pub enum CutStep {
 pub struct CutFindings {
     /// The partitions of the coordinators' topic in which the step has succeeded.
     pub covered: Vec<i32>,
-    /// In the order of the question. It stops at a partition whose end this core does not know.
+    /// The ends for [`CutStep::ReadEnds`], in the order of its partitions. The list stops before
+    /// the first partition whose end this core does not know.
     pub ends: Vec<CutEnd>,
     /// The offsets of groups.
     pub offsets: Vec<CutOffset>,
@@ -58,7 +63,7 @@ pub struct CutFindings {
 /// Where a partition ends in a cut.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CutEnd {
-    /// The end.
+    /// The end of the partition in the cut.
     pub high_watermark: i64,
     /// Each transaction before this offset has ended within the cut.
     pub last_stable_offset: i64,
@@ -77,28 +82,33 @@ pub struct CutOffset {
     pub partition: i32,
     /// The committed offset.
     pub offset: i64,
-    /// Its leader epoch, or -1.
+    /// The leader epoch that was committed with the offset, or -1.
     pub leader_epoch: i32,
-    /// Its metadata.
+    /// The metadata that were committed with the offset.
     pub metadata: String,
 }
 
-fn end_of(shard: &Shard, key: PartitionKey) -> Option<CutEnd> {
-    let led = shard.partitions.led(key)?;
+/// `None` unless this core leads the partition, and knows that its high watermark is current.
+fn end_of(partitions: &Partitions, lease: &NodeLease, key: PartitionKey) -> Option<CutEnd> {
+    let led = partitions.led(key)?;
     let log = &led.partition;
-    shard.lease.knows_the_end(&led).then(|| CutEnd {
+    lease.knows_the_end(&led).then(|| CutEnd {
         high_watermark: log.high_watermark().0,
         last_stable_offset: log.last_stable_offset().0,
         has_transactions: log.producers().has_transactions_from(Offset(0)),
     })
 }
 
-async fn read_ends(shard: &Shard, partitions: &[([u8; 16], i32)]) -> CutFindings {
+async fn read_ends(
+    partitions: &Partitions,
+    lease: &NodeLease,
+    keys: &[([u8; 16], i32)],
+) -> CutFindings {
     let mut findings = CutFindings::default();
     let mut work = LongWork::default();
-    for &(id, index) in partitions {
+    for &(id, index) in keys {
         let topic = TopicId(id);
-        let Some(end) = end_of(shard, PartitionKey { topic, index }) else {
+        let Some(end) = end_of(partitions, lease, PartitionKey { topic, index }) else {
             break;
         };
         findings.ends.push(end);
@@ -112,7 +122,9 @@ impl RemoteAsk for CutStep {
 
     async fn answer(self, shard: Rc<Shard>) -> CutFindings {
         let topic = match &self {
-            CutStep::ReadEnds(partitions) => return read_ends(&shard, partitions).await,
+            CutStep::ReadEnds(keys) => {
+                return read_ends(&shard.partitions, &shard.lease, keys).await;
+            }
             CutStep::ReadGroups(_) => InternalTopic::OFFSETS,
             CutStep::Probe(_) | CutStep::Hold(..) | CutStep::Release(_) => {
                 InternalTopic::TRANSACTIONS

@@ -1,4 +1,4 @@
-//! Finds where partitions begin, on any node.
+//! Finds the log start offsets of partitions on any node.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -13,11 +13,11 @@ use crate::Messenger;
 use crate::Shard;
 use crate::asks::{EARLIEST, FindOffset};
 
-/// Asks a leader about these topic ids and indexes.
+/// Asks a leader for the log starts of partitions, each named by its topic id and index.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct FindLogStarts(Vec<([u8; 16], i32)>);
 
-/// The answer to [`FindLogStarts`], in its order. An unknown start is 0.
+/// The answer to [`FindLogStarts`], in the order of the ask. An unknown start is 0.
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct LogStarts(Vec<i64>);
 
@@ -48,12 +48,13 @@ impl RemoteAsk for FindLogStarts {
     }
 }
 
-/// The first offsets of those partitions whose leaders answer.
+/// The log starts of partitions. A partition is missing if its leader does not answer.
 pub async fn log_starts(
     messenger: &Messenger,
     keys: Vec<PartitionKey>,
 ) -> BTreeMap<PartitionKey, i64> {
-    let (mut by_core, mut starts) = (BTreeMap::<_, Vec<_>>::new(), BTreeMap::new());
+    let mut by_core = BTreeMap::<_, Vec<_>>::new();
+    let mut starts = BTreeMap::new();
     for key in keys {
         by_core
             .entry(messenger.image.remote_leader(key))
@@ -62,8 +63,9 @@ pub async fn log_starts(
     }
     for (core, keys) in by_core {
         let ask = FindLogStarts(keys.iter().map(|key| (key.topic.0, key.index)).collect());
-        let answer = messenger.ask_at(core, ask).await;
-        starts.extend(keys.into_iter().zip(answer.into_iter().flat_map(|it| it.0)));
+        if let Some(LogStarts(offsets)) = messenger.ask_at(core, ask).await {
+            starts.extend(keys.into_iter().zip(offsets));
+        }
     }
     starts
 }

@@ -1,4 +1,5 @@
-//! What the brokers of a share group's member ask its coordinator, and what that asks them.
+//! The asks between a share group's coordinator and the brokers from which a member fetches. The
+//! coordinator uses them to bound the records that one member holds over all brokers.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -17,14 +18,15 @@ use crate::asks::Ask;
 use crate::remote::RemoteCore;
 use crate::shares::LedGroup;
 
-/// The longest wait of one [`AboutMember`]. Another node does not learn that an ask was dropped.
+/// The longest wait of one [`AboutMember`]. The wait is short, because another node does not learn
+/// that the sender has dropped the ask.
 const MEMBER_WAIT_MAX: Duration = Duration::from_millis(500);
-/// After its wait and this time, a fetch goes on without the coordinator.
+/// How long past its wait an answer may take. After that, a fetch goes on without the coordinator.
 const ANSWER_WITHIN: Duration = Duration::from_millis(500);
 /// The longest wait of one [`WatchShares`].
 const WATCH_MAX: Duration = Duration::from_secs(5);
 
-/// A message from one of a member's sessions.
+/// A message to the coordinator from one of a member's share sessions.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AboutMember {
     /// The group's id.
@@ -36,10 +38,11 @@ pub struct AboutMember {
     wait_ms: u16,
 }
 
-/// What has happened in a session. A loan is its session's holder, and the number of its claim.
+/// What has happened in a share session. A **loan** is a set of records that the member has
+/// acquired. Two numbers identify a loan: the session's holder, and the number of the claim.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum SessionEvent {
-    /// It has `waiting` records for a fetch that wants `poll`.
+    /// The session has records for a fetch, and asks how many it may hand out.
     Claim {
         /// The loan.
         loan: (u64, u64),
@@ -48,18 +51,18 @@ pub enum SessionEvent {
         /// The records that the fetch asks for.
         poll: i64,
     },
-    /// The member has not reacted to this many records.
+    /// The member still holds this many records of a loan, without having acknowledged them.
     Confirm {
         /// The loan.
         loan: (u64, u64),
         /// The number of those records.
         records: i64,
     },
-    /// A fetch finds nothing at this broker, and its client asks no other meanwhile.
+    /// A fetch finds nothing at this broker, and its client asks no other broker meanwhile.
     Idle {
         /// The broker's node.
         node: u16,
-        /// Its core, if each core is a broker.
+        /// The broker's core, if each core is a broker.
         core: Option<u16>,
     },
 }
@@ -72,7 +75,7 @@ pub enum SessionAdvice {
     None,
     /// The wait is over, and nothing has changed.
     NotYet,
-    /// It may lend this many records.
+    /// The session may hand out this many records.
     Lend(i64),
     /// Another broker has records for the member.
     Elsewhere,
@@ -153,7 +156,8 @@ pub struct WatchShares {
     seen: BacklogMark,
 }
 
-/// `None` if no record waits. The number changes when some are lent.
+/// The state of a backlog: `None` if no record waits, or a number that changes when records are
+/// acquired.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct BacklogMark(pub Option<i64>);
 
@@ -168,15 +172,17 @@ impl WatchShares {
     }
 
     /// Asks a core of any node. `None` if it does not answer.
-    pub async fn ask(self, messenger: &Messenger, (node, core): RemoteCore) -> Option<BacklogMark> {
+    pub async fn ask(self, messenger: &Messenger, target: RemoteCore) -> Option<BacklogMark> {
+        let (node, core) = target;
         if messenger.image.with(streambus_metadata::NodeView::node) == node {
-            // The registration may still be that of a start with more cores.
+            // `core` may be out of range, if it comes from the registration of an earlier start
+            // with more cores. `core_of` maps it to an existing core.
             messenger
                 .ask(messenger.core_of(core), Box::new(self))
                 .await
                 .ok()
         } else {
-            messenger.ask_core((node, core), self).await
+            messenger.ask_core(target, self).await
         }
     }
 }

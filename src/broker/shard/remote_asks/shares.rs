@@ -1,4 +1,5 @@
-//! Takes the progress of a share group to its coordinator, and its dead letters to their leader.
+//! Sends the progress of a share group to its coordinator, and its dead letters to the leader of
+//! their partition.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -25,11 +26,15 @@ use crate::asks::{
 use crate::roles::Observers;
 use crate::{Shard, asks};
 
-/// A group, and its `SyncShareProgress` request in version 0.
+/// Stores the progress of a share group with its coordinator.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct SyncShares(String, Vec<u8>);
+pub struct SyncShares {
+    group: String,
+    /// An encoded `SyncShareProgress` request of version 0.
+    request: Vec<u8>,
+}
 
-/// The response to [`SyncShares`].
+/// The encoded response to [`SyncShares`].
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SyncedShares(Vec<u8>);
 
@@ -37,12 +42,9 @@ impl RemoteAsk for SyncShares {
     type Answer = SyncedShares;
 
     async fn answer(self, shard: Rc<Shard>) -> SyncedShares {
-        SyncedShares(encoded(
-            &self
-                .ask_here(&shard.coordinators.observers, &shard.messenger)
-                .await
-                .unwrap_or_else(refused),
-        ))
+        let observers = &shard.coordinators.observers;
+        let response = self.ask_here(observers, &shard.messenger).await;
+        SyncedShares(encoded(&response.unwrap_or_else(error_response)))
     }
 }
 
@@ -59,22 +61,23 @@ pub(super) fn partition_of_group(
 }
 
 impl SyncShares {
+    /// Passes the request to the group's coordinator on this node.
     async fn ask_here(
         self,
         observers: &Observers,
         messenger: &Messenger,
     ) -> Result<SyncShareProgressResponse<'static>, ErrorCode> {
-        let core = messenger.owner(partition_of_group(observers, &self.0)?);
+        let core = messenger.owner(partition_of_group(observers, &self.group)?);
         let request = CoordinatorRequest {
             topic: InternalTopic::OFFSETS.name(),
-            subject: self.0.into(),
+            subject: self.group.into(),
             version: 0,
             client_id: "".into(),
             client_host: "".into(),
             software: "".into(),
             api: ApiKey::SyncShareProgress,
             message_version: 0,
-            message: self.1.into(),
+            message: self.request.into(),
         };
         let answer = messenger.ask(core, Coordinate(Box::new(request))).await;
         let answer = answer.map_err(|_| ErrorCode::CoordinatorNotAvailable)??;
@@ -108,18 +111,22 @@ fn encoded<'a>(message: &impl Message<'a>) -> Vec<u8> {
     writer.into_parts().0
 }
 
-fn refused(code: ErrorCode) -> SyncShareProgressResponse<'static> {
+fn error_response(code: ErrorCode) -> SyncShareProgressResponse<'static> {
     SyncShareProgressResponse {
         error_code: code.into(),
         ..SyncShareProgressResponse::default()
     }
 }
 
-/// A topic's id, a partition, and a batch for it.
+/// Asks the leader of a partition to append a batch of dead letters.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct AppendDeadLetters([u8; 16], i32, Vec<u8>);
+pub struct AppendDeadLetters {
+    topic_id: [u8; 16],
+    partition: i32,
+    batch: Vec<u8>,
+}
 
-/// Why the batch is not committed, or `None` if it is.
+/// Why the batch was not committed. `None` if the batch was committed.
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DeadLetterRefusal(Option<String>);
 
@@ -129,15 +136,15 @@ impl RemoteAsk for AppendDeadLetters {
     async fn answer(self, shard: Rc<Shard>) -> DeadLetterRefusal {
         let item = AppendItem {
             key: PartitionKey {
-                topic: TopicId(self.0),
-                index: self.1,
+                topic: TopicId(self.topic_id),
+                index: self.partition,
             },
-            records: self.2.into(),
+            records: self.batch.into(),
             acks: Acks::All {
                 deadline: Some(now() + shard.image.request_timeout()),
             },
             awaited: None,
-            // The settings of the topic hold for letters too.
+            // Dead letters must pass the topic's checks, like the records of a client.
             origin: AppendOrigin::Client,
             connection: ConnectionKey::default(),
             writer: None,
@@ -148,11 +155,15 @@ impl RemoteAsk for AppendDeadLetters {
     }
 }
 
-/// A group, and the partitions whose leader is to load its progress.
+/// Asks a node to load a share group's progress in partitions that the node leads.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
-pub struct OpenShares(String, Vec<([u8; 16], i32)>);
+pub struct OpenShares {
+    group: String,
+    /// The topic id and index of each partition.
+    partitions: Vec<([u8; 16], i32)>,
+}
 
-/// Whether it leads them all.
+/// The answer to [`OpenShares`]: whether all partitions were opened without an error.
 #[derive(Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct OpenedShares(bool);
 
@@ -160,8 +171,9 @@ impl RemoteAsk for OpenShares {
     type Answer = OpenedShares;
 
     async fn answer(self, shard: Rc<Shard>) -> OpenedShares {
+        // A share fetch for zero records loads the progress, and acquires nothing.
         let terms = ShareTerms {
-            group: self.0.into(),
+            group: self.group.into(),
             holder: Holder(0),
             allowance: Allowance {
                 records: 0,
@@ -172,7 +184,7 @@ impl RemoteAsk for OpenShares {
             is_final: false,
             pause: Duration::ZERO,
         };
-        let items = self.1.into_iter().map(|(id, index)| {
+        let items = self.partitions.into_iter().map(|(id, index)| {
             ShareItem::plain(
                 PartitionKey {
                     topic: TopicId(id),
@@ -186,21 +198,24 @@ impl RemoteAsk for OpenShares {
     }
 }
 
-/// Has the leaders of these partitions load a group's progress. So they store its start, and write
-/// its dead letters.
+/// Asks the leaders of these partitions to load a share group's progress. The leaders then store
+/// the group's start offsets, and write its pending dead letters.
 pub async fn open_shares(messenger: &Messenger, group: &str, keys: Vec<PartitionKey>) {
-    // One core of each node asks the others, which saves a link to each.
+    // Only one core of each node is asked, and it asks the others. That saves a connection to each.
     let mut by_node = BTreeMap::<_, (_, Vec<_>)>::new();
     for key in keys {
         let core = messenger.image.remote_leader(key);
-        let of_node = by_node
+        let (_, partitions) = by_node
             .entry(core.map(|(node, _)| node))
             .or_insert((core, Vec::new()));
-        of_node.1.push((key.topic.0, key.index));
+        partitions.push((key.topic.0, key.index));
     }
     let asked = by_node.into_values().map(|(core, partitions)| {
         let messenger = messenger.clone();
-        let ask = OpenShares(group.to_owned(), partitions);
+        let ask = OpenShares {
+            group: group.to_owned(),
+            partitions,
+        };
         spawn(async move { messenger.ask_at(core, ask).await })
     });
     for answer in asked.collect::<Vec<_>>() {
@@ -216,8 +231,11 @@ pub async fn sync_share_progress(
     messenger: &Messenger,
     request: &SyncShareProgressRequest<'_>,
 ) -> SyncShareProgressResponse<'static> {
-    let ask = SyncShares(request.group_id.to_string(), encoded(request));
-    let response = match partition_of_group(observers, &ask.0)
+    let ask = SyncShares {
+        group: request.group_id.to_string(),
+        request: encoded(request),
+    };
+    let response = match partition_of_group(observers, &ask.group)
         .ok()
         .and_then(|key| messenger.image.remote_leader(key))
     {
@@ -229,7 +247,7 @@ pub async fn sync_share_progress(
         }
         None => ask.ask_here(observers, messenger).await,
     };
-    response.unwrap_or_else(refused)
+    response.unwrap_or_else(error_response)
 }
 
 /// Appends a batch on any node, and waits for its commit.
@@ -238,7 +256,11 @@ pub(crate) async fn append_dead_letters(
     key: PartitionKey,
     batch: Vec<u8>,
 ) -> Result<(), String> {
-    let ask = AppendDeadLetters(key.topic.0, key.index, batch);
+    let ask = AppendDeadLetters {
+        topic_id: key.topic.0,
+        partition: key.index,
+        batch,
+    };
     let answer = messenger
         .ask_at(messenger.image.remote_leader(key), ask)
         .await
@@ -277,7 +299,10 @@ mod tests {
                 idle_member_id: "m".into(),
                 partitions: vec![partition].into(),
             };
-            SyncShares("g".to_owned(), encoded(&request))
+            SyncShares {
+                group: "g".to_owned(),
+                request: encoded(&request),
+            }
         }
     }
 
@@ -308,7 +333,11 @@ mod tests {
             ttttttt\x02\x00\x00\x00\xe7\xff\xff\xff\x05\x00\x00\x00";
 
         fn sample() -> AppendDeadLetters {
-            AppendDeadLetters(TOPIC.0, 2, b"batch".to_vec())
+            AppendDeadLetters {
+                topic_id: TOPIC.0,
+                partition: 2,
+                batch: b"batch".to_vec(),
+            }
         }
     }
 
@@ -317,7 +346,10 @@ mod tests {
             g\xff\xff\xff\xff\xff\xff\xff\xe4\xff\xff\xff\x01\x00\x00\x00";
 
         fn sample() -> OpenShares {
-            OpenShares("g".to_owned(), vec![(TOPIC.0, 2)])
+            OpenShares {
+                group: "g".to_owned(),
+                partitions: vec![(TOPIC.0, 2)],
+            }
         }
     }
 

@@ -23,7 +23,7 @@ impl RemoteAsk for CountNodeConnections {
     async fn answer(self, shard: Rc<Shard>) -> TenantConnections {
         let mut count = 0;
         for core in shard.messenger.all_cores() {
-            // A core that has stopped has none.
+            // A core that has stopped does not answer, and has no connections.
             let own = shard
                 .messenger
                 .ask(core, CountConnections(self.0.clone()))
@@ -34,14 +34,10 @@ impl RemoteAsk for CountNodeConnections {
     }
 }
 
-/// The connections of a tenant to all nodes in service. `None` if one does not answer.
+/// Counts a tenant's connections to all nodes in service. `None` if a node does not answer.
 pub async fn tenant_connections(messenger: &Messenger, id: &str) -> Option<u64> {
     let ask = CountNodeConnections(id.to_owned());
-    let others: Vec<_> = messenger.image.with(|image| {
-        let nodes = image.nodes().map(|(node, _)| node);
-        let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
-        others.collect()
-    });
+    let others = messenger.image.other_serving_nodes();
     let mut count = messenger.ask_at(None, ask.clone()).await?.0;
     for node in others {
         count = count.saturating_add(messenger.ask_core((node, 0), ask.clone()).await?.0);

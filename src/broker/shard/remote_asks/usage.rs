@@ -1,16 +1,17 @@
-//! Gathers what the controller's plans need to know of disks and replicas.
+//! Gathers the capacity of disks and the size and load of replicas, for the controller's plans.
 
 use std::rc::Rc;
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_broker_control::usage::{ClusterUsage, NodeUsage, ReplicaUsage};
+use streambus_metadata::NodeView;
 
 use super::RemoteAsk;
 use crate::Messenger;
 use crate::Shard;
 use crate::asks::{PartitionSizes, disk_rooms};
 
-/// Asks a node for its usage.
+/// Asks a node for the capacity of its disks, and optionally for the size and load of its replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct WeighNode {
     /// Whether the answer lists the replicas.
@@ -22,8 +23,9 @@ impl RemoteAsk for WeighNode {
 
     async fn answer(self, shard: Rc<Shard>) -> NodeUsage {
         let disks = disk_rooms(&shard.messenger).await;
-        let count = disks.last_key_value().map_or(0, |(last, _)| last + 1);
-        let mut rooms = vec![0_u64; count];
+        let disk_count = disks.last_key_value().map_or(0, |(last, _)| last + 1);
+        // First the bytes of the replicas on each disk, and in the end the disk's capacity.
+        let mut rooms = vec![0_u64; disk_count];
         let mut replicas = Vec::new();
         for core in shard.messenger.all_cores() {
             let sizes = shard
@@ -35,16 +37,19 @@ impl RemoteAsk for WeighNode {
                 if let Some(room) = rooms.get_mut(size.directory) {
                     *room += size.size_bytes;
                 }
-                replicas.extend(self.with_replicas.then_some(ReplicaUsage {
-                    key: size.key,
-                    bytes: size.size_bytes,
-                    bytes_per_second: size.bytes_per_second,
-                }));
+                if self.with_replicas {
+                    replicas.push(ReplicaUsage {
+                        key: size.key,
+                        bytes: size.size_bytes,
+                        bytes_per_second: size.bytes_per_second,
+                    });
+                }
             }
         }
-        for (disk, it) in disks {
-            let all = (rooms[disk] + it.dead_bytes).saturating_add(it.free_bytes);
-            rooms[disk] = all.saturating_sub(it.min_free_bytes + it.working_bytes);
+        for (disk, space) in disks {
+            let usable = (rooms[disk] + space.dead_bytes).saturating_add(space.free_bytes);
+            let reserved = space.min_free_bytes + space.working_bytes;
+            rooms[disk] = usable.saturating_sub(reserved);
         }
         NodeUsage { rooms, replicas }
     }
@@ -55,25 +60,16 @@ pub async fn cluster_usage(messenger: &Messenger) -> ClusterUsage {
     let ask = WeighNode {
         with_replicas: true,
     };
-    let (own, others): (_, Vec<_>) = messenger.image.with(|image| {
-        let nodes = image.nodes().map(|(node, _)| node);
-        let others = nodes.filter(|node| *node != image.node() && image.serves(*node));
-        (image.node(), others.collect())
-    });
+    let own = messenger.image.with(NodeView::node);
+    let others = messenger.image.other_serving_nodes();
     let mut usage = ClusterUsage::new();
-    usage.extend(
-        messenger
-            .ask_at(None, ask.clone())
-            .await
-            .map(|answer| (own, answer)),
-    );
+    if let Some(answer) = messenger.ask_at(None, ask.clone()).await {
+        usage.insert(own, answer);
+    }
     for node in others {
-        usage.extend(
-            messenger
-                .ask_core((node, 0), ask.clone())
-                .await
-                .map(|it| (node, it)),
-        );
+        if let Some(answer) = messenger.ask_core((node, 0), ask.clone()).await {
+            usage.insert(node, answer);
+        }
     }
     usage
 }

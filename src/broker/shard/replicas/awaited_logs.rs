@@ -1,5 +1,6 @@
-//! Reports the logs that the controller waits for: see
-//! [`streambus_metadata::tables::awaited_logs`] and [`streambus_metadata::tables::log_polls`].
+//! Reports this core's log ends to a controller that needs them for an election. That happens after
+//! a crash with `write.caching` ([`streambus_metadata::tables::awaited_logs`]), and before an
+//! unclean election ([`streambus_metadata::tables::log_polls`]).
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,8 +27,8 @@ use crate::image::CoreImage;
 use crate::parts::BaseParts;
 use crate::roles::Role;
 
-/// How often a core looks at the partitions that wait.
-const LOOK_EVERY: Duration = Duration::from_millis(200);
+/// How often a core checks for reports that the controller still lacks.
+const REPORT_INTERVAL: Duration = Duration::from_millis(200);
 /// The most partitions in one request to the controller.
 const REPORTS_MAX: usize = 1_000;
 
@@ -51,7 +52,8 @@ impl LogReporter {
         }
     }
 
-    /// Looks for waits that begin or end. Call this after the roles have changed.
+    /// Starts reporting if the delta asks for logs. Also logs and counts each unclean election that
+    /// may have lost cached records. Call this after the delta has changed the roles.
     pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta, controller: &Messenger) {
         if self.checks.is_starting() {
             return;
@@ -77,55 +79,58 @@ impl LogReporter {
         }
     }
 
-    /// Reports in the background, until no partition waits.
+    /// Starts the task that reports logs, if the controller waits for any and no task runs yet.
     pub(super) fn report_awaited_logs(self: &Rc<Self>, controller: &Messenger) {
         let is_idle = self.image.with(|image| {
             image.table::<AwaitedLogs>().is_empty() && image.table::<LogPoll>().is_empty()
         });
-        if !is_idle && !self.has_task.replace(true) {
+        if !is_idle && !self.has_task.get() {
+            self.has_task.set(true);
             spawn(Rc::clone(self).keep_reporting_logs(controller.clone())).detach();
         }
     }
 
     async fn keep_reporting_logs(self: Rc<Self>, controller: Messenger) {
         loop {
-            let (keys, polled): (Vec<_>, Vec<_>) = self.image.with(|image| {
-                (
-                    AwaitedLogs::partitions(image).collect(),
-                    LogPoll::open(image).collect(),
-                )
-            });
-            if keys.is_empty() && polled.is_empty() {
+            let awaited: Vec<_> = self
+                .image
+                .with(|image| AwaitedLogs::partitions(image).collect());
+            let polled: Vec<_> = self.image.with(|image| LogPoll::open(image).collect());
+            if awaited.is_empty() && polled.is_empty() {
                 let had_task = self.has_task.replace(false);
                 assert!(had_task, "two tasks report logs");
                 return;
             }
-            for some in keys.chunks(REPORTS_MAX) {
-                let reports: Vec<_> = some
+            for keys in awaited.chunks(REPORTS_MAX) {
+                let reports: Vec<_> = keys
                     .iter()
                     .filter_map(|key| self.log_report(*key))
                     .collect();
                 if !reports.is_empty() {
-                    // After a refusal, the next look reports again.
+                    // After a refusal, the next round reports again.
                     let _ = controller.submit(ReportLogs { reports }.into()).await;
                 }
                 yield_if_needed().await;
             }
-            for some in polled.chunks(REPORTS_MAX) {
-                let answers = some.iter().filter_map(|key| self.answer(*key)).collect();
+            for keys in polled.chunks(REPORTS_MAX) {
+                let answers = keys
+                    .iter()
+                    .filter_map(|key| self.poll_answer(*key))
+                    .collect();
                 let answers = resume_longer_logs(&controller, answers).await;
                 if !answers.is_empty() {
-                    // After a refusal, the next look answers again.
+                    // After a refusal, the next round answers again.
                     let _ = controller.submit(AnswerPolls { answers }.into()).await;
                 }
                 yield_if_needed().await;
             }
-            sleep(LOOK_EVERY).await;
+            sleep(REPORT_INTERVAL).await;
         }
     }
 
-    /// `None` if the controller has the answer, or if it is too early for one.
-    fn answer(&self, key: PartitionKey) -> Option<PollAnswer> {
+    /// Describes a replica's log for the poll before an unclean election. `None` if the controller
+    /// has the answer already, or if the log is being truncated.
+    fn poll_answer(&self, key: PartitionKey) -> Option<PollAnswer> {
         let mut hosted = self
             .partitions
             .get_mut(key)
@@ -157,7 +162,9 @@ impl LogReporter {
         })
     }
 
-    /// `None` if the controller has the report, or if it is too early for one.
+    /// Describes a replica's log after a crash with `write.caching`. `None` if the controller has
+    /// the report already, if the log is still changing, or if it is not this replica's turn. The
+    /// last complete replica reports first, and the others report whether they extend its log.
     fn log_report(&self, key: PartitionKey) -> Option<LogReport> {
         let mut hosted = self.partitions.get_mut(key)?;
         let start = hosted.partition.log_start();

@@ -1,8 +1,9 @@
-//! Marks on disk for the topics whose batches count before their sync (`write.caching`).
+//! Marker files for the topics whose batches are acknowledged before their sync (`write.caching`).
 //!
-//! A core syncs a mark before its first early report, and removes it after the last sync. So a mark
-//! at a start means that the node may have lost acknowledged records of that topic. The setting
-//! can't tell, because it may have changed, and a lost commit need not leave a torn tail.
+//! A core syncs a topic's **mark** before it first acknowledges an unsynced batch, and removes the
+//! mark after the last sync. So a mark that exists at a start means that the node may have lost
+//! acknowledged records of that topic. Nothing else shows that: the setting may have changed since,
+//! and a lost commit need not leave a torn tail in the log.
 //!
 //! A mark is the empty file `caching/TOPIC-CORE`, with the topic's id in hexadecimal.
 
@@ -17,36 +18,39 @@ use streambus_proto::ids::TopicId;
 use streambus_shards::sync::Line;
 use streambus_shards::{CoreId, DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
 
-use crate::Shard;
+use crate::Messenger;
 use crate::hosted::Partitions;
 use crate::image::CoreImage;
 use crate::lifecycle::Lifecycle;
-use crate::parts::BaseParts;
+use crate::parts::{BaseParts, ReplicaParts};
 
 const DIRECTORY: &str = "caching";
-/// How long a mark waits for the last sync of its topic, or after a failure.
+/// How long to wait before a mark is tried again, if its topic has unsynced batches or the disk
+/// returned an error.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 
-/// Whether the batches of a replica count before their sync.
+/// Whether a replica acknowledges batches before their sync.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Caching {
     Off,
-    /// They will, once the mark is durable.
+    /// The topic wants caching, but its mark is not durable yet.
     Unmarked,
     On,
 }
 
 /// The marks of one core.
 pub(crate) struct CacheMarks {
-    /// Set once the cluster knows of the marks of earlier starts.
+    /// Set once the controller knows of the marks of earlier starts. No mark changes before that.
     directory: OnceCell<PathBuf>,
+    /// The topics whose marks are on disk.
     durable: RefCell<BTreeSet<TopicId>>,
     /// The topics that may need a mark, or may no longer need theirs.
     due: RefCell<BTreeSet<TopicId>>,
     /// The topics whose cached records a failed disk may have lost. Their marks stay.
     kept: RefCell<BTreeSet<TopicId>>,
+    /// Whether the background task that updates the marks is running.
     has_task: Cell<bool>,
-    /// Keeps that task and the stop from changing a mark at the same time.
+    /// A lock, so that the background task and the shutdown never change a mark at the same time.
     line: Rc<Line>,
     core: CoreId,
     image: Rc<CoreImage>,
@@ -57,11 +61,12 @@ pub(crate) struct CacheMarks {
 /// The marks that earlier starts have left in a data directory.
 pub struct LeftMarks {
     directory: PathBuf,
+    /// The topic and the file name of each mark.
     marks: Vec<(TopicId, String)>,
 }
 
 impl LeftMarks {
-    /// Finds them.
+    /// Lists the marks in a data directory.
     ///
     /// # Errors
     /// If the disk fails. The node must not serve then.
@@ -78,13 +83,13 @@ impl LeftMarks {
         Ok(LeftMarks { directory, marks })
     }
 
-    /// Their topics.
+    /// The topics that have a mark, each once.
     pub fn topics(&self) -> Vec<TopicId> {
         let topics: BTreeSet<TopicId> = self.marks.iter().map(|(topic, _)| *topic).collect();
         topics.into_iter().collect()
     }
 
-    /// Removes them, once the cluster knows.
+    /// Removes the marks. Call this once the controller knows of them.
     ///
     /// # Errors
     /// If the disk fails.
@@ -126,7 +131,8 @@ impl CacheMarks {
         self.tend();
     }
 
-    /// The state of a replica of this topic. Call [`CacheMarks::tend`] afterwards.
+    /// The caching state for a replica of this topic. If the topic's mark does not match
+    /// `is_wanted`, the mark becomes due. So call [`CacheMarks::tend`] afterwards.
     pub(crate) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
         let is_marked = self.durable.borrow().contains(&topic);
         if is_marked != is_wanted {
@@ -146,12 +152,10 @@ impl CacheMarks {
 
     /// Writes and removes the marks that are due, in the background.
     pub(crate) fn tend(self: &Rc<Self>) {
-        if self.directory.get().is_none()
-            || self.due.borrow().is_empty()
-            || self.has_task.replace(true)
-        {
+        if self.directory.get().is_none() || self.due.borrow().is_empty() || self.has_task.get() {
             return;
         }
+        self.has_task.set(true);
         let marks = Rc::clone(self);
         spawn(async move {
             while !marks.due.borrow().is_empty() && !marks.lifecycle.is_stopping() {
@@ -168,7 +172,7 @@ impl CacheMarks {
                 }
             }
             let had_task = marks.has_task.replace(false);
-            assert!(had_task, "two tasks tend the marks");
+            assert!(had_task, "two tasks update the marks");
         })
         .detach();
     }
@@ -181,7 +185,8 @@ impl CacheMarks {
         }
     }
 
-    /// Returns whether the mark of a topic is as it should be.
+    /// Writes or removes the mark of a topic, as its replicas need. Returns `false` if that must be
+    /// tried again, because of unsynced batches or a disk error.
     async fn settle_mark(&self, topic: TopicId) -> bool {
         let turn = self.line.join();
         turn.first().await;
@@ -251,13 +256,11 @@ impl CacheMarks {
     }
 }
 
-/// Begins to write marks. Call this once the cluster has accepted this start.
-pub fn begin_caching(shard: &Rc<Shard>, data_dir: &Path) {
-    shard.replicas.marks.begin(data_dir);
-    shard
-        .replicas
-        .log_reports
-        .report_awaited_logs(&shard.messenger);
+/// Begins to write marks, and to report the logs that the controller waits for after a crash. Call
+/// this once the cluster has accepted this start.
+pub fn begin_caching(replicas: &ReplicaParts, messenger: &Messenger, data_dir: &Path) {
+    replicas.marks.begin(data_dir);
+    replicas.log_reports.report_awaited_logs(messenger);
 }
 
 #[cfg(test)]

@@ -1,11 +1,19 @@
 //! Keeps a replica from leading until it is known to have lost nothing.
 //!
-//! After a start, no replica is **proven**. It becomes so when it has caught up with a leader, or
-//! has compared its log with the others': see [`streambus_rules::partition::log_check`]. Until then
-//! it does not lead, even if the metadata say so. The wait for other replicas is bounded. One that
-//! comes later with committed records still takes over, if nothing was committed in their place.
+//! After a node starts, none of its replicas is **proven**. A replica becomes proven when it has
+//! caught up with a leader, or has compared its log with those of the other replicas: see
+//! [`streambus_rules::partition::log_check`]. Until then it does not lead, even if the metadata
+//! name it as the leader. For example:
 //!
-//! With slack, each new leader is checked, and its wait for enough members has no bound: see
+//! 1. Node A leads, and all replicas have committed offsets 0 to 99.
+//! 2. A restarts from a disk snapshot that ends at offset 80. The metadata still name A as leader.
+//! 3. If A led now, its followers would truncate the acknowledged records 80 to 99.
+//! 4. So A first collects the followers' log ends, and asks the controller to elect one of them.
+//!
+//! The wait for other replicas is bounded. A replica that answers later with committed records
+//! still takes over, unless other records were committed at those offsets.
+//!
+//! With slack, each new leader is checked, and waits without a bound for enough replicas: see
 //! [`streambus_rules::partition::majority`].
 
 use std::cell::{Cell, RefCell};
@@ -32,12 +40,12 @@ use crate::image::CoreImage;
 use crate::parts::BaseParts;
 use crate::roles::{Observers, RoleEvent};
 
-/// How often a check that waits is looked at again.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often an undecided check is repeated.
+const RECHECK_INTERVAL: Duration = Duration::from_millis(100);
 /// The most partitions in one request to the controller.
 const CHANGES_MAX: usize = 1_000;
 
-/// Whether a bug is planted whose damage these checks would mend, so that no checker found it.
+/// Whether a bug is planted that these checks would repair, so that no checker could find it.
 pub(super) fn would_hide_a_planted_bug() -> bool {
     for bug in [
         "commit-without-the-slowest",
@@ -53,18 +61,18 @@ pub(super) fn would_hide_a_planted_bug() -> bool {
     false
 }
 
-/// The checks of one core.
+/// Runs the log checks of the partitions that one core should lead.
 pub struct LogChecks {
-    /// Whether the cluster has yet to accept this start. The metadata may be old until then.
+    /// Whether the cluster has yet to accept this start. The metadata may be stale until then.
     is_starting: Cell<bool>,
     /// The lanes that are known to be older copies, or whose disks had failed.
     suspect_lanes: RefCell<Vec<u16>>,
     /// How long a replica that has restarted waits for the others.
-    wait: Cell<Duration>,
-    /// The partitions with news since the last look.
+    restart_wait: Cell<Duration>,
+    /// The partitions to check next.
     due: RefCell<BTreeSet<PartitionKey>>,
-    came: Notify,
-    /// The elections that have lasted longer than `wait`, with the nodes that have not answered.
+    became_due: Notify,
+    /// The elections that have outlasted `restart_wait`, with the nodes that have not answered.
     stuck: RefCell<BTreeMap<PartitionKey, Vec<NodeId>>>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -76,9 +84,9 @@ impl LogChecks {
         LogChecks {
             is_starting: Cell::new(base.image.with(|image| !image.voters().is_empty())),
             suspect_lanes: RefCell::default(),
-            wait: Cell::default(),
+            restart_wait: Cell::default(),
             due: RefCell::default(),
-            came: Notify::default(),
+            became_due: Notify::default(),
             stuck: RefCell::default(),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
@@ -86,12 +94,13 @@ impl LogChecks {
         }
     }
 
-    /// Whether a partition that is new to the core may be older than this start.
+    /// Whether the cluster has yet to accept this start. Until then, a partition that is new to the
+    /// core may have existed before the start, so its replica is not proven.
     pub(crate) fn is_starting(&self) -> bool {
         self.is_starting.get()
     }
 
-    /// What health says of elections.
+    /// The stuck elections, for the health report.
     pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         let stuck = self.stuck.borrow();
         let (key, silent) = stuck.first_key_value()?;
@@ -107,21 +116,21 @@ impl LogChecks {
         })
     }
 
-    fn look_at(&self, key: PartitionKey) {
+    fn schedule_check(&self, key: PartitionKey) {
         self.due.borrow_mut().insert(key);
-        self.came.notify_one();
+        self.became_due.notify_one();
     }
 
     /// Begins to check the replicas that should lead. Call this once the cluster has accepted this
-    /// start. `wait` bounds the wait for other replicas.
+    /// start. `restart_wait` bounds the wait for other replicas.
     pub fn begin(
         self: &Rc<Self>,
         controller: impl Submit + 'static,
         suspect_lanes: Vec<u16>,
-        wait: Duration,
+        restart_wait: Duration,
     ) {
         self.is_starting.set(false);
-        self.wait.set(wait);
+        self.restart_wait.set(restart_wait);
         self.suspect_lanes.replace(suspect_lanes);
         for key in self.partitions.keys() {
             let place = self.image.with(|image| image.place(key).cloned());
@@ -132,7 +141,7 @@ impl LogChecks {
         spawn(Rc::clone(self).keep_checking(controller)).detach();
     }
 
-    /// Has a replica checked if it should lead and is not proven.
+    /// Schedules a log check for a leader that is not proven, or that must still win its election.
     pub(crate) fn check_if_needed(
         &self,
         hosted: &mut HostedPartition,
@@ -142,19 +151,25 @@ impl LogChecks {
         if (hosted.is_proven() && hosted.may_lead()) || self.is_starting() {
             return;
         }
-        // A replica that does not count proves itself by getting into the ISR.
-        let counts = place.is_complete_on(self.image.with(NodeView::node));
-        if !counts || !hosted.is_replicated() {
+        // A replica that is neither in the ISR nor eligible needs no check: it must catch up before
+        // it can lead. A single replica has no other log to compare with.
+        let is_complete = place.is_complete_on(self.image.with(NodeView::node));
+        if !is_complete || !hosted.is_replicated() {
             hosted.life.prove();
         }
         if matches!(hosted.replicas, ReplicaRole::Led(_)) {
-            self.look_at(key);
+            self.schedule_check(key);
         }
     }
 
-    /// Notes what a follower says about its log. Returns whether it must wait for an answer,
-    /// because it may have to lead instead.
-    pub(super) fn holds_back(&self, follower: FollowingNode, question: &Comparison) -> bool {
+    /// Records a follower's description of its log, if that matters for the check. Returns whether
+    /// the follower must wait instead of replicating: this replica may not lead yet, or the
+    /// follower may have to lead in its place.
+    pub(super) fn note_log_and_hold_back(
+        &self,
+        follower: FollowingNode,
+        question: &Comparison,
+    ) -> bool {
         let Comparison {
             key,
             leader_epoch,
@@ -169,14 +184,17 @@ impl LogChecks {
         };
         let log_end = hosted.partition.log_end();
         let history = hosted.epochs(key);
-        let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
-        let missing_from = binding.and_then(|one| first_missing(one.tail, &history, log_end));
+        // The follower's committed records count only if no unclean election has given them up.
+        let protected = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
+        let missing_from = protected.and_then(|one| first_missing(one.tail, &history, log_end));
         let high_watermark = hosted.partition.high_watermark();
         let may_lead = hosted.is_proven() && hosted.may_lead();
-        let waits = !may_lead || missing_from.is_some_and(|missing| high_watermark <= missing);
-        // Records of a later epoch are of another history of the metadata.
-        let counts = waits && tail.epoch <= Some(leader_epoch);
-        if let (true, ReplicaRole::Led(led)) = (counts, &mut hosted.replicas) {
+        let needs_check =
+            !may_lead || missing_from.is_some_and(|missing| high_watermark <= missing);
+        // A log with a later leader epoch than the current one belongs to another history of the
+        // metadata, so it is no candidate.
+        let is_candidate = needs_check && tail.epoch <= Some(leader_epoch);
+        if is_candidate && let ReplicaRole::Led(led) = &mut hosted.replicas {
             let log = ComparedLog {
                 broker_epoch: follower.broker_epoch,
                 tail,
@@ -186,7 +204,8 @@ impl LogChecks {
             led.check.compared(follower.node, log);
             let is_electing = led.awaits_members;
             drop(hosted);
-            // The follower would ask again only after a pause, and producers wait.
+            // Finish the election at once if this answer decides it. Otherwise the follower would
+            // ask again only after its backoff, while producers wait.
             if is_electing
                 && !self.is_starting()
                 && matches!(self.check(key), Some(CheckStep::Lead(unheard)) if unheard.is_empty())
@@ -194,32 +213,33 @@ impl LogChecks {
                 self.begin_leading(key);
                 return false;
             }
-            self.look_at(key);
+            self.schedule_check(key);
         }
-        counts || !may_lead
+        is_candidate || !may_lead
     }
 
+    /// Checks partitions as they become due, and repeats the undecided checks.
     async fn keep_checking(self: Rc<Self>, controller: impl Submit) {
         let mut waiting = BTreeSet::new();
-        let mut looked = now();
+        let mut rechecked_at = now();
         loop {
-            let came = self.came.notified();
+            let became_due = self.became_due.notified();
             let mut due = self.due.take();
-            if looked.elapsed() >= LOOK_EVERY {
-                looked = now();
+            if rechecked_at.elapsed() >= RECHECK_INTERVAL {
+                rechecked_at = now();
                 due.append(&mut waiting);
             }
             if !due.is_empty() {
                 waiting.extend(self.check_all(&controller, due).await);
             } else if waiting.is_empty() {
-                came.await;
+                became_due.await;
             } else {
-                either(came, sleep(LOOK_EVERY)).await;
+                either(became_due, sleep(RECHECK_INTERVAL)).await;
             }
         }
     }
 
-    /// Looks at partitions. Returns those that need another look.
+    /// Checks partitions, and acts on the results. Returns those that must be checked again.
     async fn check_all(
         &self,
         controller: &impl Submit,
@@ -254,7 +274,9 @@ impl LogChecks {
         waiting
     }
 
-    /// `None` if the metadata no longer let this core lead the partition.
+    /// Decides from the logs described so far whether this replica leads, waits, or yields to
+    /// another. `None` if the metadata no longer name it as leader, or if it leads already and
+    /// stays the leader.
     fn check(&self, key: PartitionKey) -> Option<CheckStep> {
         self.stuck.borrow_mut().remove(&key);
         let mut hosted = self.partitions.get_mut(key)?;
@@ -273,7 +295,7 @@ impl LogChecks {
         if is_being_cut {
             return Some(CheckStep::Wait);
         }
-        // An operator has chosen this replica, whatever it lacks.
+        // An unclean election has chosen this replica, whatever it lacks.
         let is_chosen =
             self.image.with(|image| UncleanElection::of(image, key)) == Some(place.leader_epoch);
         if planted::on("lead-without-comparing") && !is_proven {
@@ -284,26 +306,31 @@ impl LogChecks {
         }
         let mut others = self.image.with(|image| other_replicas(image, &place));
         let mut unheard = led.check.unheard(own, &others);
-        unheard.retain(|_| !is_proven);
-        let is_over = led.check.waited(now().since_start()) >= self.wait.get();
+        if is_proven {
+            unheard.clear();
+        }
+        let is_wait_over = led.check.waited(now().since_start()) >= self.restart_wait.get();
         let is_electing = led.awaits_members;
-        let all = others.clone();
+        let all_others = others.clone();
         if !planted::on("hear-an-emptied-replica") && is_electing {
             others.retain(|other| other.is_complete);
         }
-        let mut is_sure = !is_electing || led.check.outnumbers(place.slack(), &others);
+        // With slack, one log among any `slack + 1` complete replicas has all committed records.
+        let mut has_heard_enough = !is_electing || led.check.outnumbers(place.slack(), &others);
         if planted::on("lead-after-the-wait") {
-            is_sure |= is_over;
+            has_heard_enough |= is_wait_over;
         }
-        if !is_sure {
+        if !has_heard_enough {
             let terms = (place.slack(), self.stale_before(key, &place));
-            if let Some(stand_ins) = led.check.stand_ins(own, terms, &all) {
-                (others, is_sure) = (stand_ins, true);
-            } else if is_over {
-                self.stuck.borrow_mut().insert(key, led.check.silent(&all));
+            if let Some(stand_ins) = led.check.stand_ins(own, terms, &all_others) {
+                others = stand_ins;
+                has_heard_enough = true;
+            } else if is_wait_over {
+                let silent = led.check.silent(&all_others);
+                self.stuck.borrow_mut().insert(key, silent);
             }
         }
-        if !is_sure || !(unheard.is_empty() || is_over) {
+        if !has_heard_enough || !(unheard.is_empty() || is_wait_over) {
             return Some(CheckStep::Wait);
         }
         if planted::on("cut-before-the-choice") && is_electing {
@@ -312,7 +339,7 @@ impl LogChecks {
         let successor = led.check.successor(own, &others);
         let is_led = is_proven && !is_electing;
         if is_led {
-            // This replica leads, so what the followers have said gets old.
+            // This replica already leads, so the followers' descriptions would become stale.
             led.check.clear();
         }
         let Some(Successor {
@@ -325,18 +352,20 @@ impl LogChecks {
         };
         led.replicas.ask_for(node);
         let successor = (node, broker_epoch);
-        // With slack, a member may lack committed records without having lost any.
+        // With slack, a replica in the ISR may lack committed records without having lost any.
         let change = InSyncChange::succession(key, &place, successor, has_lost && !is_electing);
         Some(CheckStep::Yield(change))
     }
 
-    /// The epoch of the last renewal of the slack, unless all replicas were members then.
+    /// The leader epoch in which the slack was last renewed. A log that ends in an earlier epoch
+    /// may have uncommitted records of an old leader. `None` if the renewal included all replicas.
     fn stale_before(&self, key: PartitionKey, place: &PartitionPlace) -> Option<LeaderEpoch> {
         let majority = self.image.settled_replicas(key) / 2 + 1;
         let slack = place.slack?;
         (place.slack() + majority < place.replicas.len()).then_some(slack.leader_epoch)
     }
 
+    /// Ends a check in favor of this replica, and notifies the coordinators that it leads.
     fn begin_leading(&self, key: PartitionKey) {
         let topic = self
             .image
@@ -350,7 +379,7 @@ impl LogChecks {
         };
         led.check.clear();
         led.awaits_members = false;
-        // No follower was served so far, so none has lagged.
+        // No follower was served so far, so the time until now must not count as their lag.
         led.replicas.begin_anew(now().since_start());
         hosted.life.prove();
         if hosted.is_behind_tier {
@@ -373,7 +402,7 @@ impl LogChecks {
             return self.log_successions(changes);
         };
         if refusal.code != ErrorCode::InvalidUpdateVersion {
-            return sleep(LOOK_EVERY).await;
+            return sleep(RECHECK_INTERVAL).await;
         }
         // A controller of an earlier release refuses even the current partition epoch.
         for change in changes {
@@ -407,17 +436,20 @@ impl LogChecks {
     }
 }
 
-/// What follows from a look at a partition.
+/// The result of one check of a partition.
 enum CheckStep {
+    /// Nothing is left to check.
     Done,
+    /// More replicas must answer first, or a truncation must end.
     Wait,
-    /// The replica leads, though these others have not answered.
+    /// The replica leads. The listed nodes have not answered in time.
     Lead(Vec<NodeId>),
+    /// Another replica should lead. The change asks the controller for that.
     Yield(InSyncChange),
 }
 
 impl HostedPartition {
-    /// The records before `end`, by the leader epoch of the last one.
+    /// `end`, with the leader epoch of the last record before it, if the log has such a record.
     pub(crate) fn tail_at(&self, key: PartitionKey, end: Offset) -> LogTail {
         let mut epochs = self.lane().leader_epochs(key).into_iter();
         let last = epochs.rfind(|(_, start)| *start < end);

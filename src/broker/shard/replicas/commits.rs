@@ -1,5 +1,5 @@
-//! Moves the high watermark of a hosted partition, and has the other replicas informed. The rules
-//! are in [`streambus_rules::partition::replicas`].
+//! Advances the high watermark of a hosted partition, and queues messages to its other replicas.
+//! The rules are in [`streambus_rules::partition::replicas`].
 
 use streambus_planted as planted;
 use streambus_proto::ids::{LeaderEpoch, Offset};
@@ -12,8 +12,8 @@ use crate::hosted::HostedPartition;
 use crate::waiters::End;
 
 impl HostedPartition {
-    /// The leader epochs of the log, each with its first offset. The last one is the present one,
-    /// even if it has no records.
+    /// The leader epochs of the log, each with its first offset, like Kafka's leader epoch cache.
+    /// The last entry is the current epoch, even if that has no records.
     pub(crate) fn epochs(&self, key: PartitionKey) -> Vec<(LeaderEpoch, Offset)> {
         let current = self.partition.leader_epoch();
         let mut epochs = self.lane().leader_epochs(key);
@@ -23,8 +23,8 @@ impl HostedPartition {
         epochs
     }
 
-    /// Whether the ISR is large enough to accept records that all of it must have. As in
-    /// Kafka, `min.insync.replicas` asks for no more replicas than there are.
+    /// Whether the ISR is large enough to accept records with `acks=all`. As in Kafka,
+    /// `min.insync.replicas` is capped at the number of replicas.
     pub(crate) fn has_enough_replicas(&self) -> bool {
         match &self.replicas {
             ReplicaRole::Led(led) => led.replicas.in_sync_count() >= self.in_sync_min(led),
@@ -32,7 +32,7 @@ impl HostedPartition {
         }
     }
 
-    /// The records that the slowest follower has not synced, if this replica leads.
+    /// The number of records that the slowest follower has not synced. 0 unless this replica leads.
     pub(crate) fn replica_lag(&self) -> u64 {
         let ReplicaRole::Led(led) = &self.replicas else {
             return 0;
@@ -41,6 +41,8 @@ impl HostedPartition {
         led.replicas.lag(followers, self.partition.log_end())
     }
 
+    /// The smallest ISR that can commit: `min.insync.replicas`, and at least a majority of the
+    /// replicas if the topic uses majority commits.
     pub(crate) fn in_sync_min(&self, led: &LeaderReplicas) -> usize {
         let least = self.settings().min_insync_replicas.min(led.count);
         if planted::on("a-smaller-isr-lowers-the-quorum") {
@@ -52,7 +54,8 @@ impl HostedPartition {
         least.max(led.majority.unwrap_or(0))
     }
 
-    /// Whether this is a leader that has slack, or may want some.
+    /// Whether this replica leads, and the topic uses majority commits or the partition still has
+    /// slack. The slack is the number of in-sync replicas that a commit may leave out.
     pub(crate) fn may_have_slack(&self) -> bool {
         matches!(&self.replicas, ReplicaRole::Led(led) if led.majority.is_some() || led.replicas.has_slack())
     }
@@ -62,7 +65,8 @@ impl HostedPartition {
         matches!(&self.replicas, ReplicaRole::Led(led) if led.replicas.is_slack_due(self.in_sync_min(led)))
     }
 
-    /// The end of what the whole ISR has, if that may be below the high watermark.
+    /// The end of the records that the whole ISR has. `None` without slack, because the ISR then
+    /// has everything below the high watermark.
     pub(crate) fn held_by_all(&self) -> Option<Offset> {
         match &self.replicas {
             ReplicaRole::Led(led) if led.replicas.has_slack() => {
@@ -74,7 +78,7 @@ impl HostedPartition {
         }
     }
 
-    /// Whether this is a follower whose log continues its leader's.
+    /// Whether this is a follower that has compared its log, and now appends the leader's batches.
     pub(crate) fn is_replicating(&self) -> bool {
         self.life.state() == ReplicaState::Follower(FetchStep::Fetching)
     }
@@ -84,7 +88,7 @@ impl HostedPartition {
         !matches!(self.replicas, ReplicaRole::None)
     }
 
-    /// The end that a record must be before to be acknowledged.
+    /// Which end of the log must pass a record before the producer gets its acknowledgement.
     pub(crate) fn acknowledged_by(&self, acks: Acks) -> End {
         match acks {
             Acks::Leader if self.is_replicated() => End::Durable,
@@ -101,8 +105,8 @@ impl HostedPartition {
         }
     }
 
-    /// Everything before `end` is durable on this node. Moves the high watermark as far as the
-    /// other replicas allow.
+    /// Records that everything before `end` is durable on this node. Advances the high watermark as
+    /// far as the other replicas allow, and wakes the requests that waited for it.
     pub(crate) fn durable(&mut self, key: PartitionKey, end: Offset) {
         let before = self.ends();
         self.partition.durable(end);
@@ -112,7 +116,7 @@ impl HostedPartition {
         };
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
-            // The metadata may be old, and the records of this log not those that count.
+            // Until the log check ends, the metadata may be stale and another log may win.
             ReplicaRole::Led(_) if !self.may_lead() => None,
             ReplicaRole::Led(led) => led.replicas.committed(end, self.in_sync_min(led)),
             ReplicaRole::Followed(followed) => Some(followed.leader.high_watermark.min(end)),
@@ -126,15 +130,15 @@ impl HostedPartition {
         }
     }
 
-    /// Whether a sync up to `end` is no news to the leader, because the batches have counted
-    /// before. A new log start may have waited for that sync.
+    /// Whether a follower need not report a sync up to `end`, because it reported those batches
+    /// when it cached them. Always `false` while a new log start may be waiting for that sync.
     pub(crate) fn has_reported(&self, end: Offset) -> bool {
         self.caching() == Caching::On
             && self.partition.accepted_end() >= end
             && matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.leader.log_start <= self.partition.log_start())
     }
 
-    /// Looks again at what is committed, because something is new about the other replicas.
+    /// Recomputes the high watermark. Call this when the state of other replicas has changed.
     pub(crate) fn look_at_replicas(&mut self, key: PartitionKey) {
         self.durable(key, self.partition.durable_end());
     }
@@ -157,8 +161,8 @@ impl HostedPartition {
         }
     }
 
-    /// Has the positions sent to followers that know others. New batches bring them along, but
-    /// there may be none.
+    /// Queues the current log start and high watermark for the followers that lack them. Requests
+    /// with batches carry these positions too, but no new batch may come.
     pub(crate) fn tell_positions(&mut self, key: PartitionKey) {
         let positions = self.positions();
         if let ReplicaRole::Led(led) = &mut self.replicas {
@@ -166,8 +170,8 @@ impl HostedPartition {
         }
     }
 
-    /// Keeps replicas out of the ISR that have records before `start`. Returns whether no
-    /// replica that may lead has any.
+    /// Asks the followers to delete the records before `start`, and keeps those that have not out
+    /// of the ISR. Returns whether every replica that can be elected has deleted the records.
     pub(crate) fn delete_from_replicas(&mut self, key: PartitionKey, start: Offset) -> bool {
         self.tell_positions(key);
         if let ReplicaRole::Led(led) = &mut self.replicas {
@@ -181,7 +185,7 @@ impl HostedPartition {
         }
     }
 
-    /// Has the batches before `end` sent to the followers.
+    /// Queues the batches before `end` for the followers, if this replica leads.
     pub(crate) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
         let log_end = self.partition.log_end();
         assert!(end <= log_end, "{key} sends up to {end} of {log_end}");
@@ -190,12 +194,13 @@ impl HostedPartition {
         }
     }
 
-    /// Has everything sent to other nodes that they do not know about the partition.
+    /// Queues pending messages: a leader's accepted batches for its followers, or a follower's
+    /// report for its leader.
     pub(crate) fn tell_replicas(&mut self, key: PartitionKey) {
         match &mut self.replicas {
             ReplicaRole::None => {}
             ReplicaRole::Led(led) => led.send_up_to(key, self.partition.accepted_end()),
-            ReplicaRole::Followed(followed) => followed.tell(key),
+            ReplicaRole::Followed(followed) => followed.enqueue(key),
         }
     }
 }

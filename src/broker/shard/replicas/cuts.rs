@@ -1,4 +1,7 @@
-//! Truncates a log: a follower's that differs or has a second log, or that of a new mirror.
+//! Truncates logs. In this module, a **cut** is a truncation.
+//!
+//! A follower truncates where its log diverges from the leader's, or before it takes the batches of
+//! a second log. A leader truncates only for a mirror.
 
 use std::cell::RefMut;
 use std::rc::Rc;
@@ -27,8 +30,8 @@ use crate::roles::{Observers, Role, RoleEvent};
 use crate::upkeep::Space;
 use crate::waiters::Waiters;
 
-/// How long to wait before a log is cut again, after the disk has refused it.
-const CUT_AGAIN_AFTER: Duration = Duration::from_secs(2);
+/// How long to wait before a truncation is retried, after a storage error or on a full disk.
+const RETRY_AFTER: Duration = Duration::from_secs(2);
 
 /// The bytes of a second log that are read at a time.
 const REFILL_BYTES_MAX: usize = 256 << 10;
@@ -41,9 +44,9 @@ struct CutJob {
     waiters: Rc<Waiters>,
     high_watermark: Offset,
     truncation: Truncation,
-    /// The state of the producers before the log start.
-    inherited: Vec<u8>,
-    /// Whether the log then gets the batches of its second log.
+    /// The encoded producer state of the records before the log start.
+    inherited_producers: Vec<u8>,
+    /// Whether the truncated log then gets the batches of its second log.
     refills: bool,
 }
 
@@ -56,7 +59,7 @@ impl CutJob {
             waiters: Rc::clone(hosted.waiters()),
             high_watermark: hosted.partition.high_watermark(),
             truncation,
-            inherited: freed_producers(hosted, truncation),
+            inherited_producers: freed_producers(hosted, truncation),
             refills: false,
         }
     }
@@ -73,7 +76,8 @@ enum CutFailure {
     Append(#[from] AppendError),
 }
 
-/// Cuts the logs of one core. A partition is out of service during its cut, and has one at a time.
+/// Truncates the logs of one core. A replica has at most one truncation at a time, and is out of
+/// service until that ends.
 pub(crate) struct LogCuts {
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -102,7 +106,7 @@ impl LogCuts {
         }
     }
 
-    /// Cuts the log of a follower in the background.
+    /// Truncates the log of a follower in the background.
     pub(super) fn cut_as_follower(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
@@ -117,23 +121,25 @@ impl LogCuts {
         self.begin(CutJob::new(hosted, key, truncation));
     }
 
-    /// Lets a log that is not led begin anew after uploaded records, with the producers there.
+    /// Empties a log in the background, and restarts it at `start`, where the uploaded records end.
+    /// `producers` is the encoded producer state at that offset. The replica must not lead.
     pub(crate) fn restart_at(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
         key: PartitionKey,
-        (start, producers): (Offset, Vec<u8>),
+        start: Offset,
+        producers: Vec<u8>,
     ) {
         assert!(!hosted.is_led(), "{key} is emptied while it is led");
         let truncation = Truncation::Fully(start);
         hosted.life.begin_truncation(truncation);
         self.begin(CutJob {
-            inherited: producers,
+            inherited_producers: producers,
             ..CutJob::new(hosted, key, truncation)
         });
     }
 
-    /// Ends a recopy in the background.
+    /// Ends a recopy in the background: truncates the log, and appends the second log to it.
     pub(super) fn replace_with_second_log(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
@@ -146,7 +152,7 @@ impl LogCuts {
         });
     }
 
-    /// The same for a second log that an earlier start has sealed.
+    /// Repeats [`LogCuts::replace_with_second_log`] after a restart has interrupted it.
     pub(crate) fn repeat_replacement(
         self: &Rc<Self>,
         hosted: &mut HostedPartition,
@@ -179,39 +185,43 @@ impl LogCuts {
                 Ok(()) => return true,
                 Err(failed) => {
                     tracing::error!(partition = %job.key, error = %failed, "a replica can't be truncated, and is out of service; trying again");
-                    sleep(CUT_AGAIN_AFTER).await;
+                    sleep(RETRY_AFTER).await;
                 }
             }
         }
         false
     }
 
+    /// The job's replica, unless that has left its lane since the job began.
     fn hosted(&self, job: &CutJob) -> Result<RefMut<'_, HostedPartition>, CutFailure> {
         let hosted = self.partitions.get_mut(job.key);
         let same = hosted.filter(|hosted| Rc::ptr_eq(hosted.waiters(), &job.waiters));
         same.ok_or(CutFailure::Left)
     }
 
+    /// Runs all steps of a job. Each step can be repeated after a failure.
     async fn attempt(&self, job: &CutJob) -> Result<(), CutFailure> {
         let CutJob { key, lane, .. } = job;
         if job.refills && sealed(lane, *key).is_none() {
             seal(lane, *key, job.truncation).await?;
             self.hosted(job)?;
         }
+        let inherited = &job.inherited_producers;
         let ends = match job.truncation {
-            Truncation::To(offset) => lane.truncate_with(*key, offset, &job.inherited).await?,
-            Truncation::Fully(offset) => lane.reset_with(*key, offset, &job.inherited).await?,
+            Truncation::To(offset) => lane.truncate_with(*key, offset, inherited).await?,
+            Truncation::Fully(offset) => lane.reset_with(*key, offset, inherited).await?,
         };
         let reader = PartitionReader::new(Rc::clone(lane), *key);
         let producers = reader.producers().await?;
         self.note_truncated(&mut *self.hosted(job)?, job, ends, producers);
         if job.refills {
-            // Otherwise the logs do not meet, and the leader sends the records once more.
+            // If the truncated log ends elsewhere, the second log does not continue it. The leader
+            // then sends the records once more.
             if ends.end == job.truncation.offset() {
                 self.refill(job).await?;
             }
             drop_side_logs(lane, *key).await?;
-            // The lane writes in order, so the batches are durable too.
+            // The lane writes in order, so the durable drop shows that the batches are durable too.
             let mut hosted = self.hosted(job)?;
             let log_end = hosted.partition.log_end();
             hosted.partition.durable(log_end);
@@ -219,7 +229,7 @@ impl LogCuts {
         Ok(())
     }
 
-    /// Makes the state in memory that of the truncated log.
+    /// Rebuilds the partition's state in memory from the truncated log.
     fn note_truncated(
         &self,
         hosted: &mut HostedPartition,
@@ -262,12 +272,13 @@ impl LogCuts {
         Ok(())
     }
 
+    /// Appends one batch of the second log to the truncated log. Waits for room on the disk.
     async fn append(&self, job: &CutJob, batch: &BatchView<'_>) -> Result<(), CutFailure> {
         loop {
             self.hosted(job)?;
-            // The space of the truncated records comes free in the background.
+            // The truncated records are freed in the background, so a full disk should get room.
             if self.space.refusal(&job.lane, &self.metrics).is_some() {
-                sleep(CUT_AGAIN_AFTER).await;
+                sleep(RETRY_AFTER).await;
                 continue;
             }
             match job.lane.append_replica(job.key, batch) {
@@ -278,8 +289,8 @@ impl LogCuts {
         let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
         let now_ms = self.producers.now_ms();
         let header = batch.header();
-        let is_new = self.hosted(job)?.partition.copied(&header, marker, now_ms);
-        if let Some(producer) = batch.producer_id().filter(|_| is_new) {
+        let is_new_producer = self.hosted(job)?.partition.copied(&header, marker, now_ms);
+        if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
             self.producers.entered(job.key, producer, now_ms);
             self.producers.bound();
         }
@@ -333,7 +344,8 @@ impl LogCuts {
             if led.partition.log_end() <= offset {
                 return Ok(());
             } else if is_compacted {
-                // A removed record may have replaced an earlier one of its key, on any replica.
+                // A truncated record may have replaced an earlier record of its key, on any
+                // replica. The rest of the log would lack that key, so all of the log goes.
                 Truncation::Fully(Offset(0))
             } else if offset <= led.partition.log_start() {
                 Truncation::Fully(offset)
@@ -349,8 +361,8 @@ impl LogCuts {
         self.cut_as_leader(key, cut, false).await
     }
 
-    /// Removes what a failover gives up from a log that this core leads. No replica has compacted
-    /// those records, so the rest stays.
+    /// Truncates the records that a mirror's failover gives up, from a log that this core leads. No
+    /// replica has compacted those records, so the rest of the log can stay.
     pub(crate) async fn rewind_led_log(
         self: &Rc<Self>,
         key: PartitionKey,
@@ -383,7 +395,8 @@ impl LogCuts {
             .await
     }
 
-    /// With `keeps_followers`, those that copy already learn that the log starts elsewhere.
+    /// Truncates a log that this core leads, and waits for the end of that. With `keeps_followers`,
+    /// the followers keep their cursors, and learn the new log start from their next request.
     async fn cut_as_leader(
         self: &Rc<Self>,
         key: PartitionKey,
@@ -397,25 +410,26 @@ impl LogCuts {
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             led.life.begin_truncation(truncation);
             CutJob {
-                inherited: Vec::new(),
+                inherited_producers: Vec::new(),
                 ..CutJob::new(&led, key, truncation)
             }
         };
         let cuts = Rc::clone(self);
-        // This runs to its end even if the client disconnects, or the partition would stay unused.
+        // The task finishes even if the client disconnects. Otherwise the partition would stay out
+        // of service.
         let cutting = spawn(async move {
             if !cuts.run(&job).await {
                 return Err(ErrorCode::NotLeaderOrFollower);
             }
-            let before = cuts
+            let replicas_before = cuts
                 .partitions
                 .get_mut(key)
                 .map(|mut hosted| std::mem::replace(&mut hosted.replicas, ReplicaRole::None));
             cuts.end_cut(key);
-            if let Some(ReplicaRole::Led(mut led)) = before.filter(|_| keeps_followers)
+            if let Some(ReplicaRole::Led(mut led)) = replicas_before.filter(|_| keeps_followers)
                 && let Some(mut hosted) = cuts.partitions.get_mut(key)
             {
-                led.restarted(key, hosted.partition.log_start());
+                led.note_log_restart(key, hosted.partition.log_start());
                 hosted.set_replicas(ReplicaRole::Led(led));
             }
             job.waiters.wake_all();
@@ -425,7 +439,8 @@ impl LogCuts {
     }
 }
 
-/// The producer state of the freed records. They may be recent, and be sent again.
+/// The encoded producer state of the records that only the object store has. Those records may be
+/// recent, so the replica must still recognize their producers' retries.
 fn freed_producers(hosted: &HostedPartition, truncation: Truncation) -> Vec<u8> {
     let log = &hosted.partition;
     match truncation {

@@ -1,4 +1,5 @@
-//! What a follower does with what its leader sends. [`streambus_rules::partition::life`] decides.
+//! The follower's side of replication: appends the leader's batches, reports its progress, and
+//! truncates where the logs diverge. [`streambus_rules::partition::life`] makes the decisions.
 
 mod committed;
 mod recopy;
@@ -32,50 +33,54 @@ use crate::producers::KnownProducers;
 use crate::upkeep::Space;
 
 /// How long a follower waits after a failure before it asks the leader again.
-const ASK_AGAIN_AFTER: Duration = Duration::from_millis(50);
-/// The same while its disk is full, because each answer brings batches, or while it refuses a cut.
-const LONG_PAUSE: Duration = Duration::from_secs(1);
+const SHORT_BACKOFF: Duration = Duration::from_millis(50);
+/// The wait after a failure that will last: the disk is full or slow, or the follower refuses to
+/// truncate committed records. Each attempt makes the leader send batches, so attempts are costly.
+const LONG_BACKOFF: Duration = Duration::from_secs(1);
 
 /// A partition that this core copies from another node.
 pub struct FollowerReplica {
+    /// The outbox of the connection to the leader.
     source: Rc<Outbox>,
     /// Whether the partition is in the outbox.
-    is_listed: bool,
-    /// Where the leader's log stands.
+    is_queued: bool,
+    /// The leader's log start and high watermark, as last received.
     pub(super) leader: Positions,
     /// Whether a new log start is being written.
     is_moving_start: bool,
-    /// Whether it has refused to remove committed records.
-    has_refused: bool,
+    /// Whether the follower has refused to truncate committed records that the leader lacks.
+    has_refused_cut: bool,
 }
 
 impl FollowerReplica {
     pub(super) fn new(source: Rc<Outbox>) -> FollowerReplica {
         FollowerReplica {
             source,
-            is_listed: false,
+            is_queued: false,
             leader: Positions::default(),
             is_moving_start: false,
-            has_refused: false,
+            has_refused_cut: false,
         }
     }
 
-    pub(super) fn tell(&mut self, key: PartitionKey) {
-        if !self.is_listed {
-            self.is_listed = true;
+    /// Queues the partition for a message to the leader, unless it is queued already.
+    pub(super) fn enqueue(&mut self, key: PartitionKey) {
+        if !self.is_queued {
+            self.is_queued = true;
             self.source.push(key);
         }
     }
 }
 
-/// Has a follower ask whether its log continues the leader's.
+/// Schedules a new comparison of a follower's log with the leader's.
 fn compare_again(hosted: &mut HostedPartition, key: PartitionKey) {
     hosted.life.go_to(FetchStep::MustCompare);
     hosted.tell_replicas(key);
 }
 
-/// The partition, if it is copied from this source under this epoch.
-fn followed<'a>(
+/// The follower's state, if the partition follows this source under this leader epoch, and is not
+/// being truncated.
+fn follower_state<'a>(
     hosted: &'a mut HostedPartition,
     source: &Rc<Outbox>,
     leader_epoch: LeaderEpoch,
@@ -89,13 +94,14 @@ fn followed<'a>(
     }
 }
 
-/// The next batch of a leader, and the bytes after it. The checksum does not cover its offset and
-/// its leader epoch.
-fn checked_batch(
+/// Splits the first batch off the bytes that a leader has sent, and verifies it. The checksum does
+/// not cover the base offset and the leader epoch, so those are checked against the request's.
+fn split_checked_batch(
     bytes: &[u8],
-    (from, leader_epoch): (Offset, LeaderEpoch),
+    from: Offset,
+    leader_epoch: LeaderEpoch,
 ) -> Result<(BatchView<'_>, &[u8]), RecordsError> {
-    let (batch, behind) = BatchView::split_first(bytes)?;
+    let (batch, rest) = BatchView::split_first(bytes)?;
     batch.verify()?;
     if !(0..OFFSET_MAX).contains(&batch.base_offset().0) || batch.next_offset() <= from {
         return Err(RecordsError::Invalid("offset out of range"));
@@ -103,16 +109,14 @@ fn checked_batch(
     if batch.partition_leader_epoch() > leader_epoch {
         return Err(RecordsError::Invalid("leader epoch of the future"));
     }
-    Ok((batch, behind))
+    Ok((batch, rest))
 }
 
-/// Whether batches reach the end of the committed offsets, and compaction has removed nothing from
-/// them. Only a batch of the leader's own epoch shows that its high watermark is current.
-fn has_every_record(
-    parts: &[Buf],
-    (leader_epoch, committed): (LeaderEpoch, Range<Offset>),
-) -> bool {
-    // The leader sends nothing only to a follower that has its whole log.
+/// Whether the batches have a record for every `committed` offset, without gaps from compaction.
+/// The last batch must be of the leader's own epoch, because only that shows that the leader's high
+/// watermark is current.
+fn has_every_record(parts: &[Buf], leader_epoch: LeaderEpoch, committed: Range<Offset>) -> bool {
+    // A request without batches also counts: only a follower with the whole log gets one.
     let mut next = committed.start;
     let mut is_current = true;
     for batch in parts.iter().flat_map(|part| Batches::new(part)) {
@@ -121,7 +125,8 @@ fn has_every_record(
         if batch.verify().is_err() || batch.base_offset() != next || batch.next_offset() != end {
             return false;
         }
-        (next, is_current) = (end, batch.partition_leader_epoch() == leader_epoch);
+        next = end;
+        is_current = batch.partition_leader_epoch() == leader_epoch;
     }
     is_current && next >= committed.end
 }
@@ -129,10 +134,10 @@ fn has_every_record(
 /// The result of an attempt to append a batch of the leader.
 enum ReplicateOutcome {
     Appended,
-    /// The partition is no longer copied from there.
-    NoMore,
+    /// The replica no longer takes batches from this source, as after a change of the leader.
+    NotFollowing,
     Refused(AppendError),
-    /// The lane is full.
+    /// The lane takes no batches now. Try again when it has room.
     Full(Rc<Lane>),
 }
 
@@ -173,6 +178,7 @@ impl FollowerSide {
         producers: &Rc<KnownProducers>,
         cuts: &Rc<LogCuts>,
     ) -> FollowerSide {
+        // The copy of a move is simply truncated, so it never has a second log.
         let unused = Rc::new(SecondLogs::new(base));
         FollowerSide {
             is_for_moves: true,
@@ -180,18 +186,18 @@ impl FollowerSide {
         }
     }
 
-    /// Begins anew with a source, over another connection. Returns whether this core copies any
-    /// partition from there.
+    /// Schedules a log comparison for each partition that follows this source. Call this for each
+    /// new connection. Returns whether there is such a partition.
     pub async fn begin_again(self: &Rc<Self>, source: &Source) -> bool {
         source.outbox.take();
-        let mut any = false;
+        let mut follows_any = false;
         for key in self.partitions.keys() {
             if let Some(mut hosted) = self.partitions.get_mut(key)
                 && let ReplicaRole::Followed(followed) = &mut hosted.replicas
                 && Rc::ptr_eq(&followed.source, &source.outbox)
             {
-                any = true;
-                followed.is_listed = false;
+                follows_any = true;
+                followed.is_queued = false;
                 compare_again(&mut hosted, key);
             }
             if planted::on("truncate-to-the-high-watermark") {
@@ -199,19 +205,20 @@ impl FollowerSide {
             }
             yield_if_needed().await;
         }
-        any
+        follows_any
     }
 
-    /// What Kafka did before KIP-101. Only a planted bug does it.
+    /// Truncates to the high watermark, as Kafka did before KIP-101. Only a planted bug calls this.
     fn cut_to_high_watermark(self: &Rc<Self>, source: &Source, key: PartitionKey) {
         let hosted = self.partitions.get(key);
         let known = hosted.map(|one| (one.role().epoch(), one.partition.high_watermark()));
         if let Some((epoch, end)) = known {
-            self.remove_foreign(source, key, epoch, Overlap::Until { epoch, end });
+            self.handle_divergence(source, key, epoch, Overlap::Until { epoch, end });
         }
     }
 
-    /// What to tell the source about a partition in its outbox.
+    /// Builds the message to the leader for a queued partition: a report of progress, or a request
+    /// to compare logs. `None` if there is nothing to send.
     pub fn next_ack(self: &Rc<Self>, source: &Source, key: PartitionKey) -> Option<ReplicateAck> {
         let mut hosted = self.partitions.get_mut(key)?;
         self.follow_log_start(&mut hosted, key);
@@ -219,7 +226,8 @@ impl FollowerSide {
         let end = hosted.partition.log_end();
         let accepted_end = hosted.partition.accepted_end();
         let start = hosted.partition.log_start();
-        followed(&mut hosted, &source.outbox, leader_epoch)?.is_listed = false;
+        let followed = follower_state(&mut hosted, &source.outbox, leader_epoch)?;
+        followed.is_queued = false;
         let (tail, committed) = match hosted.life.state() {
             ReplicaState::Follower(FetchStep::Fetching) => {
                 let offsets = (start, accepted_end);
@@ -229,9 +237,9 @@ impl FollowerSide {
                 hosted.tail_at(key, end),
                 self.committed_log(&mut hosted, key),
             ),
-            // The second log counts for nothing yet, so its progress is not reported.
+            // The second log does not count for commits yet, so its progress is not reported.
             ReplicaState::Recopying(FetchStep::MustCompare, truncation) => {
-                (recopy::second_tail(&hosted, key, truncation), None)
+                (recopy::second_log_tail(&hosted, key, truncation), None)
             }
             _ => return None,
         };
@@ -244,7 +252,7 @@ impl FollowerSide {
         }))
     }
 
-    /// Does what a leader's requests ask for. Waits while the lane is full.
+    /// Handles one request of a leader. Waits while the lane is full.
     ///
     /// # Errors
     /// If a batch is damaged. The connection must be closed then.
@@ -266,68 +274,73 @@ impl FollowerSide {
             } => {
                 let parts = batches.iter().filter(|bytes| !bytes.is_empty());
                 let mut parts = parts.map(|bytes| &**bytes);
+                // Takes the next batch from the rest of the current part, or from the next part.
                 let mut next_batch = |rest| {
                     let bytes = Some(rest).filter(|rest: &&[u8]| !rest.is_empty());
                     let bytes = bytes.or_else(|| parts.next());
-                    let checked = bytes.map(|bytes| checked_batch(bytes, (from, leader_epoch)));
+                    let checked = bytes.map(|bytes| split_checked_batch(bytes, from, leader_epoch));
                     checked.transpose()
                 };
                 let mut next = next_batch(&[])?;
-                // A log may start within a batch.
-                let base =
-                    { next.as_ref() }.map_or(from, |(first, _)| first.base_offset().min(from));
+                // A log may start within a batch, so the first batch may begin before `from`.
+                let base = match &next {
+                    Some((first, _)) => first.base_offset().min(from),
+                    None => from,
+                };
                 let sent = SentBatches {
                     from,
                     base,
                     leader_start: positions.log_start,
                 };
-                let is_all =
-                    || has_every_record(&batches, (leader_epoch, from..positions.high_watermark));
-                let action = self.action_for_batches(source, key, leader_epoch, sent, is_all);
-                if !self.carry_out(source, key, leader_epoch, action) {
+                let is_gapless =
+                    || has_every_record(&batches, leader_epoch, from..positions.high_watermark);
+                let action = self.action_for_batches(source, key, leader_epoch, sent, is_gapless);
+                if !self.apply_action(source, key, leader_epoch, action) {
                     return Ok(());
                 }
-                // Before the batches: if the disk is full, only a new log start frees space.
+                // Apply the positions before the batches. On a full disk the append fails, and only
+                // the new log start frees space.
                 if let Some(mut hosted) = self.partitions.get_mut(key)
                     && hosted.is_replicating()
-                    && let Some(followed) = followed(&mut hosted, &source.outbox, leader_epoch)
+                    && let Some(followed) =
+                        follower_state(&mut hosted, &source.outbox, leader_epoch)
                 {
                     followed.leader = positions;
                     hosted.look_at_replicas(key);
                     self.follow_log_start(&mut hosted, key);
                 }
-                // The leader sends nothing only to a follower that has its whole log.
-                let mut is_current = true;
-                while let Some((batch, behind)) = next {
+                // A request without batches means that the follower has the leader's whole log.
+                let mut is_caught_up = true;
+                while let Some((batch, rest)) = next {
                     let copying = self.replicate_batch(source, key, leader_epoch, &batch);
                     if !copying.await? {
                         return Ok(());
                     }
-                    is_current = batch.partition_leader_epoch() == leader_epoch
+                    is_caught_up = batch.partition_leader_epoch() == leader_epoch
                         && batch.next_offset() >= positions.high_watermark;
                     yield_if_needed().await;
-                    next = next_batch(behind)?;
+                    next = next_batch(rest)?;
                 }
-                if is_current {
+                if is_caught_up {
                     self.note_caught_up(source, key, leader_epoch);
                 }
             }
-            Content::Differs(common) => self.remove_foreign(source, key, leader_epoch, common),
-            Content::Tiered(start) => self.begin_after_tier(source, (key, leader_epoch), start),
-            Content::NotLed => self.ask_later(source, key, leader_epoch),
+            Content::Differs(common) => self.handle_divergence(source, key, leader_epoch, common),
+            Content::Tiered(start) => self.begin_after_tier(source, key, leader_epoch, start),
+            Content::NotLed => self.back_off(source, key, leader_epoch),
         }
         Ok(())
     }
 
-    /// Decides about batches. `is_all` says whether they have each record that was committed since
-    /// the offset at which the leader has read them.
+    /// Decides what to do with a leader's batches. `is_gapless` says whether the batches have every
+    /// record from `sent.from` up to the leader's high watermark.
     fn action_for_batches(
         &self,
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
         sent: SentBatches,
-        is_all: impl FnOnce() -> bool,
+        is_gapless: impl FnOnce() -> bool,
     ) -> FetchAction {
         let Some(mut hosted) = self.followed_by(source, key, leader_epoch) else {
             return FetchAction::Ignore;
@@ -340,7 +353,7 @@ impl FollowerSide {
             ReplicaState::Follower(FetchStep::Comparing) => {
                 let log = hosted.log(&self.image, key);
                 let others = self.other_copies(&hosted, key);
-                hosted.life.on_first_batches(&log, others, sent, is_all)
+                hosted.life.on_first_batches(&log, others, sent, is_gapless)
             }
             ReplicaState::Recopying(..) => {
                 let second = hosted.lane().ends(SideLog::Second.of(key));
@@ -352,7 +365,7 @@ impl FollowerSide {
     }
 
     /// Does what the rules have decided. Returns whether the leader's batches are to be appended.
-    fn carry_out(
+    fn apply_action(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
@@ -379,18 +392,19 @@ impl FollowerSide {
                     tracing::info!(partition = %key, ?truncation, cause = cause.as_str(), "copying a replica again; its old log stays meanwhile");
                     hosted().tell_replicas(key);
                 } else {
-                    self.ask_later(source, key, leader_epoch);
+                    self.back_off(source, key, leader_epoch);
                 }
             }
             FetchAction::KeepCommitted | FetchAction::BackOff => {
-                self.ask_later(source, key, leader_epoch);
+                self.back_off(source, key, leader_epoch);
             }
             FetchAction::Ignore => {}
         }
         false
     }
 
-    /// The follower has each record that its leader had committed when it sent the last batches.
+    /// Records that the follower has every record that was committed when the leader sent the last
+    /// batches. That proves the follower's log, or completes its second log.
     fn note_caught_up(self: &Rc<Self>, source: &Source, key: PartitionKey, epoch: LeaderEpoch) {
         let Some(mut hosted) = self.followed_by(source, key, epoch) else {
             return;
@@ -401,14 +415,14 @@ impl FollowerSide {
                 let is_finished = self.finish_recopy(&mut hosted, key, truncation);
                 drop(hosted);
                 if !is_finished {
-                    self.ask_later(source, key, epoch);
+                    self.back_off(source, key, epoch);
                 }
             }
             _ => {}
         }
     }
 
-    /// The partition, if it is copied from this source under this epoch.
+    /// The partition, if [`follower_state`] finds that it follows this source in this leader epoch.
     fn followed_by(
         &self,
         source: &Source,
@@ -416,34 +430,34 @@ impl FollowerSide {
         leader_epoch: LeaderEpoch,
     ) -> Option<RefMut<'_, HostedPartition>> {
         let mut hosted = self.partitions.get_mut(key)?;
-        followed(&mut hosted, &source.outbox, leader_epoch)?;
+        follower_state(&mut hosted, &source.outbox, leader_epoch)?;
         Some(hosted)
     }
 
-    /// Asks the leader again after a pause, and ignores what it sends until then.
-    fn ask_later(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
+    /// Backs off, and then compares the logs again. The leader's batches are ignored meanwhile.
+    fn back_off(self: &Rc<Self>, source: &Source, key: PartitionKey, leader_epoch: LeaderEpoch) {
         let follower = Rc::clone(self);
         let outbox = Rc::clone(&source.outbox);
-        let mut is_lasting = self
+        let mut will_last = self
             .partitions
             .get(key)
             .is_some_and(|it| self.lacks_space(&it, key) || self.space.is_spared(it.lane()));
         if let Some(mut hosted) = self.partitions.get_mut(key)
-            && let Some(followed) = followed(&mut hosted, &outbox, leader_epoch)
+            && let Some(followed) = follower_state(&mut hosted, &outbox, leader_epoch)
         {
-            is_lasting |= followed.has_refused || self.second_logs.is_waiting(key);
+            will_last |= followed.has_refused_cut || self.second_logs.is_waiting(key);
             hosted.life.go_to(FetchStep::BackingOff);
         }
+        let backoff = if will_last {
+            LONG_BACKOFF
+        } else {
+            SHORT_BACKOFF
+        };
         spawn(async move {
-            sleep(if is_lasting {
-                LONG_PAUSE
-            } else {
-                ASK_AGAIN_AFTER
-            })
-            .await;
+            sleep(backoff).await;
             // A new connection may have ended the pause.
             if let Some(mut hosted) = follower.partitions.get_mut(key)
-                && followed(&mut hosted, &outbox, leader_epoch).is_some()
+                && follower_state(&mut hosted, &outbox, leader_epoch).is_some()
                 && hosted.life.step() == Some(FetchStep::BackingOff)
             {
                 compare_again(&mut hosted, key);
@@ -452,7 +466,8 @@ impl FollowerSide {
         .detach();
     }
 
-    /// Appends a batch. Returns whether the next one can follow.
+    /// Appends a batch, and waits while the lane is full. Returns whether the batch was appended.
+    /// If not, the caller must drop the rest of the request.
     async fn replicate_batch(
         self: &Rc<Self>,
         source: &Source,
@@ -464,22 +479,23 @@ impl FollowerSide {
         let marker = is_control.then(|| EndTransactionMarker::of_batch(batch));
         let marker = marker.transpose()?.flatten();
         loop {
-            match self.try_replicate(source, key, leader_epoch, (batch, marker)) {
+            match self.try_replicate(source, key, leader_epoch, batch, marker) {
                 ReplicateOutcome::Appended => return Ok(true),
-                ReplicateOutcome::NoMore => return Ok(false),
+                ReplicateOutcome::NotFollowing => return Ok(false),
                 ReplicateOutcome::Refused(refused) => {
-                    // A full or failed disk is logged where it is found. A stop also closes the
-                    // lane.
+                    // A full or failed disk is logged where it is detected. `Failed` is also the
+                    // result for a lane that was closed because the node stops.
                     if !matches!(refused, AppendError::NoSpace | AppendError::Failed) {
                         tracing::warn!(partition = %key, error = %refused, "a batch of the leader was not copied; comparing the logs again");
                     }
-                    self.ask_later(source, key, leader_epoch);
+                    self.back_off(source, key, leader_epoch);
                     return Ok(false);
                 }
                 ReplicateOutcome::Full(lane) => {
-                    // The connection also has the partitions of other disks.
+                    // This wait can give up, because it also holds up the connection's partitions
+                    // on other disks.
                     if self.space.wait_for_room(&lane).await.is_err() {
-                        self.ask_later(source, key, leader_epoch);
+                        self.back_off(source, key, leader_epoch);
                         return Ok(false);
                     }
                 }
@@ -487,31 +503,33 @@ impl FollowerSide {
         }
     }
 
+    /// Makes one attempt to append a batch. `marker` is the batch's transaction marker, if any.
     fn try_replicate(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        (batch, marker): (&BatchView<'_>, Option<EndTransactionMarker>),
+        batch: &BatchView<'_>,
+        marker: Option<EndTransactionMarker>,
     ) -> ReplicateOutcome {
         let Some(mut hosted) = self.followed_by(source, key, leader_epoch) else {
-            return ReplicateOutcome::NoMore;
+            return ReplicateOutcome::NotFollowing;
         };
         match hosted.life.state() {
             ReplicaState::Follower(FetchStep::Fetching) => {}
             ReplicaState::Recopying(FetchStep::Fetching, _) => {
                 return self.append_to_second_log(&mut hosted, key, batch);
             }
-            _ => return ReplicateOutcome::NoMore,
+            _ => return ReplicateOutcome::NotFollowing,
         }
         assert!(!hosted.is_led(), "{key} has two writers");
         if planted::on("followers-judge-writers")
             && hosted.conditions.is_on()
             && batch.producer_id().is_none()
         {
-            return ReplicateOutcome::NoMore;
+            return ReplicateOutcome::NotFollowing;
         }
-        // Nobody waits for a replica that is not in sync, so it leaves the last free space alone.
+        // No producer waits for a replica outside the ISR, so it does not get the last free space.
         let appended = if self.lacks_space(&hosted, key) && !self.image.is_in_sync(key) {
             Err(AppendError::NoSpace)
         } else {
@@ -521,18 +539,18 @@ impl FollowerSide {
         let end = hosted.partition.log_end();
         let stored = match appended {
             Ok(ends) => ends,
-            // After an unclean election. An empty log names no epoch in a comparison, but it
-            // remembers that of its last record.
+            // This happens after an unclean election. An empty log names no leader epoch in a
+            // comparison, but the lane remembers the epoch of its last record. Reset the log.
             Err(AppendError::EpochGoesBack { .. }) if start == end => {
                 self.cuts
                     .cut_as_follower(&mut hosted, key, Truncation::Fully(start));
-                return ReplicateOutcome::NoMore;
+                return ReplicateOutcome::NotFollowing;
             }
             Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(hosted.lane())),
             Err(refused) => return ReplicateOutcome::Refused(refused),
         };
         let now_ms = self.producers.now_ms();
-        let is_new = hosted.partition.copied(&batch.header(), marker, now_ms);
+        let is_new_producer = hosted.partition.copied(&batch.header(), marker, now_ms);
         // The leader learns the partition's end, so the lane must have every record before it.
         assert_eq!(
             stored.end,
@@ -549,7 +567,7 @@ impl FollowerSide {
             hosted.durable(key, batch.next_offset());
             hosted.tell_replicas(key);
         }
-        if let Some(producer) = batch.producer_id().filter(|_| is_new) {
+        if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
             self.producers.entered(key, producer, now_ms);
             drop(hosted);
             self.producers.bound();
@@ -560,11 +578,10 @@ impl FollowerSide {
     /// Begins to move the log start to the leader's, if the records before it are committed here.
     /// Batches are copied meanwhile.
     fn follow_log_start(self: &Rc<Self>, hosted: &mut HostedPartition, key: PartitionKey) {
-        let (ReplicaRole::Followed(followed), partition) =
-            (&mut hosted.replicas, &hosted.partition)
-        else {
+        let ReplicaRole::Followed(followed) = &mut hosted.replicas else {
             return;
         };
+        let partition = &hosted.partition;
         let to = followed.leader.log_start;
         if followed.is_moving_start
             || to <= partition.log_start()
@@ -587,18 +604,18 @@ impl FollowerSide {
             return;
         }
         if let Some(mut hosted) = self.partitions.get_mut(key) {
-            // The log may have been cut meanwhile. Then the leader tells its log start again.
+            // This fails if the log was truncated meanwhile. The leader then sends its start again.
             let _ = hosted.partition.advance_log_start(to);
             if let ReplicaRole::Followed(followed) = &mut hosted.replicas {
                 followed.is_moving_start = false;
-                followed.tell(key);
+                followed.enqueue(key);
             }
         }
     }
 
-    /// Removes records that the leader does not have, and compares the logs again. While that
-    /// lasts, the partition is not led or copied here.
-    fn remove_foreign(
+    /// Handles the leader's reply that the logs diverge. Usually the follower truncates the records
+    /// that the leader lacks, and compares again. The replica is out of service meanwhile.
+    fn handle_divergence(
         self: &Rc<Self>,
         source: &Source,
         key: PartitionKey,
@@ -611,7 +628,7 @@ impl FollowerSide {
         let action = if let ReplicaState::Recopying(step, _) = hosted.life.state() {
             match step {
                 FetchStep::Comparing | FetchStep::Fetching => {
-                    self.recopy_differs(&mut hosted, key, common)
+                    self.handle_recopy_divergence(&mut hosted, key, common)
                 }
                 FetchStep::MustCompare | FetchStep::BackingOff => FetchAction::Ignore,
             }
@@ -619,9 +636,10 @@ impl FollowerSide {
             self.action_for_divergence(&mut hosted, key, common)
         };
         drop(hosted);
-        self.carry_out(source, key, leader_epoch, action);
+        self.apply_action(source, key, leader_epoch, action);
     }
 
+    /// Decides what to do about a log that has only the part `common` in common with the leader's.
     fn action_for_divergence(
         &self,
         hosted: &mut HostedPartition,
@@ -654,14 +672,16 @@ impl FollowerSide {
         let action = hosted.life.on_divergence(&log, others, divergence);
         if action == FetchAction::KeepCommitted
             && let ReplicaRole::Followed(followed) = &mut hosted.replicas
-            && !std::mem::replace(&mut followed.has_refused, true)
+            && !followed.has_refused_cut
         {
+            followed.has_refused_cut = true;
             self.log_refused_cut(key, lacks_from, divergence.kept_until);
         }
         action
     }
 
-    /// Has a replica that does not count cut at this offset, once its leader answers.
+    /// Marks a damaged follower's records from `from` on as a hole, so that they are copied again
+    /// after the next comparison. The replica must be neither in the ISR nor eligible.
     pub(super) fn copy_again(&self, key: PartitionKey, from: Offset) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
@@ -674,8 +694,8 @@ impl FollowerSide {
         }
     }
 
-    /// Whether the disk refuses batches. A replica that is being added stops earlier, so that the
-    /// present ones keep some room.
+    /// Whether the disk is too full for this replica. A replica that a reassignment adds stops when
+    /// the disk is nearly full, so that the existing replicas keep some room.
     fn lacks_space(&self, hosted: &HostedPartition, key: PartitionKey) -> bool {
         self.space.is_nearly_full(hosted.lane(), &self.metrics)
             && (self.space.refusal(hosted.lane(), &self.metrics).is_some()

@@ -3,8 +3,8 @@
 //! A repair replaces lost records with empty batches. Comparing leader epochs does not show that,
 //! so such a replica could get into the ISR, and lead without acknowledged records. Therefore the
 //! repair notes its holes in a file, which lasts until the records are copied again:
-//! [`streambus_rules::partition::life`] decides how. The replicas on a disk that may be an older
-//! copy have [`Holes::AT_THE_END`].
+//! [`streambus_rules::partition::life`] decides how. If a disk may have been restored from an older
+//! copy, each replica on it gets the hole [`Holes::AT_THE_END`].
 //!
 //! ```text
 //! count u32, each: topic id, index i32, offset i64; CRC-32 of all this
@@ -26,8 +26,8 @@ use streambus_storage::offline::note_hole;
 use super::SideLog;
 use crate::Shard;
 
-/// How often a core looks whether a lane still has holes.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// How often a core checks which holes of a lane are left.
+const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The first hole of each partition of a lane, and their file.
 pub struct Holes {
@@ -36,7 +36,7 @@ pub struct Holes {
 }
 
 impl Holes {
-    /// The hole of a replica that has lost only its end. It still vouches for its records.
+    /// The hole of a replica that may have lost only its last records. Its other records are valid.
     pub const AT_THE_END: Offset = HOLE_AT_THE_END;
 
     /// Reads the holes of the lane in this directory. Their file is next to the directory.
@@ -73,9 +73,12 @@ impl Holes {
     }
 }
 
-/// Has the holes of a lane cut out, and then removes their file. Call this before partitions
-/// are copied, and after the cluster has accepted this start.
-pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
+/// Marks the holes of a lane in its replicas, which then copy those records again. A background
+/// task removes each filled hole from the file, and finally the file.
+///
+/// Call this after the cluster has accepted this start, and before replication begins.
+pub fn cut_out(shard: &Rc<Shard>, holes: Holes) {
+    let Holes { path, mut first } = holes;
     for (key, start) in &first {
         if let Some(mut hosted) = shard.partitions.get_mut(*key) {
             hosted.life.note_hole(*start);
@@ -89,9 +92,9 @@ pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
     let shard = Rc::clone(shard);
     let removing = async move {
         remove_unfinished(&path).await;
-        let mut written = first.len();
-        while written > 0 {
-            sleep(LOOK_EVERY).await;
+        let mut holes_in_file = first.len();
+        while holes_in_file > 0 {
+            sleep(CHECK_INTERVAL).await;
             first.retain(|key, start| {
                 let has_hole = shard.partitions.get_mut(*key).is_some_and(|mut hosted| {
                     let log = hosted.log(&shard.image, *key);
@@ -101,12 +104,12 @@ pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
             });
             // If the old file stays, records may be copied once more after a restart.
             let shortened = match first.len() {
-                left if left == written => continue,
+                left if left == holes_in_file => continue,
                 0 => disk::remove_file(&path).await,
                 _ => disk::replace_file(&path, encode(&first)).await,
             };
             match shortened {
-                Ok(()) => written = first.len(),
+                Ok(()) => holes_in_file = first.len(),
                 Err(error) => {
                     tracing::warn!(%error, "a list of holes was not updated; trying again");
                 }
@@ -117,7 +120,8 @@ pub fn cut_out(shard: &Rc<Shard>, Holes { path, mut first }: Holes) {
     spawn_in(Queue::Background, removing).detach();
 }
 
-/// A crash or a failed write leaves half a list, and no later one may replace it.
+/// Removes the temporary file that a crash or a failed write has left. No later write may come to
+/// replace that file, so it could stay forever.
 async fn remove_unfinished(path: &Path) {
     let unfinished = path.with_extension("new");
     if disk::exists(&unfinished) {

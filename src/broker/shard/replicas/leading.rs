@@ -1,4 +1,5 @@
-//! What a leader does for its followers.
+//! The leader's side of replication: compares each follower's log with its own, picks the batches
+//! to send, and records how far each follower has synced.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -29,48 +30,59 @@ use crate::parts::BaseParts;
 use crate::reader::{BatchRead, PartitionReader};
 use crate::upkeep::InSyncKeeper;
 
-/// How often a leader looks whether its followers agree. That happens once for each switch.
-const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// How often [`LeaderSide::await_agreement`] checks the followers. Only mirrors wait for that, and
+/// rarely, so polling is cheap enough.
+const AGREEMENT_POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// The replicas of a partition that this core leads.
 pub(crate) struct LeaderReplicas {
     pub(crate) replicas: Replicas<NodeId>,
-    /// What followers with more records may have said.
+    /// The logs that followers have described, to decide whether one of them should lead instead.
     pub(super) check: LogCheck<NodeId>,
     /// The number of replicas, without those that a reassignment adds.
     pub(super) count: usize,
-    /// A majority of them, if that commits.
+    /// The size of a majority of the replicas. `None` unless the topic uses majority commits.
     pub(super) majority: Option<usize>,
-    /// Whether an election must still show that this log has all committed records.
+    /// Whether this new leader must still hear from enough replicas to know that it has all
+    /// committed records. Only a partition with slack needs that.
     pub(crate) awaits_members: bool,
     pub(super) all_are_in_sync: bool,
-    /// Whether consumers may read from followers. These then need each new high watermark at once.
+    /// Whether consumers may fetch from followers, which then need each new high watermark at once.
     pub(super) followers_serve: bool,
-    /// The end of the batches that can be sent. They need not be durable here yet: if this node
-    /// loses them, it leads under another epoch, and the followers remove them.
+    /// The end of the batches that can be sent. The batches need not be durable here yet: if this
+    /// node loses them, it leads under another epoch, and the followers remove them.
     sendable_end: Offset,
-    readers: Vec<Reader>,
+    cursors: Vec<FollowerCursor>,
 }
 
-/// The replicas of a partition without those that a reassignment adds, and a majority of them if
-/// that commits.
-pub(crate) type ReplicaCounts = (usize, Option<usize>);
+/// How many replicas a partition has, and how many of them commit a record.
+#[derive(Clone, Copy)]
+pub(crate) struct ReplicaCounts {
+    /// The number of replicas, without those that a reassignment adds.
+    pub(super) settled: usize,
+    /// The size of a majority of the replicas. `None` unless the topic uses majority commits.
+    pub(super) majority: Option<usize>,
+}
 
-/// A follower whose log has nothing that this one has not.
-struct Reader {
+/// How far the leader has sent its log to one follower. A follower gets a cursor once a comparison
+/// has shown that the leader has all of the follower's records.
+struct FollowerCursor {
     node: NodeId,
+    /// The outbox of the connection on which the logs were compared.
     outbox: Rc<Outbox>,
     /// The first offset that was not sent.
     next: Offset,
     /// Whether the partition is in the outbox, or waits to catch up.
-    is_listed: bool,
+    is_queued: bool,
     /// The positions that were sent last.
     last_sent: Option<Positions>,
 }
 
-impl Reader {
-    fn list(&mut self, key: PartitionKey) {
-        if !std::mem::replace(&mut self.is_listed, true) {
+impl FollowerCursor {
+    /// Puts the partition into the follower's outbox, unless it is queued already.
+    fn enqueue(&mut self, key: PartitionKey) {
+        if !self.is_queued {
+            self.is_queued = true;
             self.outbox.push(key);
         }
     }
@@ -80,25 +92,25 @@ impl Reader {
 pub enum NextRequest {
     /// This request, whose batches were in memory.
     Now(ReplicateRequest),
-    /// What [`catch_up`] returns. That takes time, so other partitions go first.
+    /// The read is slow, so the caller sends other partitions first and then calls [`catch_up`].
     CatchUp,
-    /// A catch-up of a replica that is throttled. Replicas that producers wait for go first.
+    /// Like `CatchUp`, for a throttled replica. Replicas that producers wait for go first.
     Throttled,
 }
 
 /// A part of the log that is read for a follower.
 #[derive(Clone, Copy)]
-struct Stretch {
+struct FollowerRead {
     key: PartitionKey,
     leader_epoch: LeaderEpoch,
     from: Offset,
     until: Offset,
     follower: NodeId,
-    /// Whether producers wait for this follower.
+    /// Whether the high watermark waits for this follower. Such a follower is never throttled.
     is_awaited: bool,
 }
 
-impl Stretch {
+impl FollowerRead {
     fn read(self, log: &PartitionReader, bytes_max: usize) -> BatchRead {
         // A lane does not know a partition that was never written.
         if self.from >= self.until {
@@ -121,11 +133,12 @@ pub struct FollowingNode {
 }
 
 impl LeaderReplicas {
-    /// The replicas at the begin of a leader epoch.
+    /// The state at the start of a leader epoch.
     pub(super) fn new(
         place: &PartitionPlace,
-        (count, majority): ReplicaCounts,
-        (log, head): (&Partition, TierHead),
+        counts: ReplicaCounts,
+        log: &Partition,
+        head: TierHead,
         now: Duration,
     ) -> LeaderReplicas {
         let in_sync = (place.in_sync.clone(), place.partition_epoch);
@@ -139,75 +152,82 @@ impl LeaderReplicas {
         LeaderReplicas {
             replicas,
             check: LogCheck::default(),
-            count,
-            majority,
+            count: counts.settled,
+            majority: counts.majority,
             awaits_members,
             all_are_in_sync: place.in_sync.len() == place.replicas.len(),
             followers_serve: false,
             sendable_end: log.durable_end(),
-            readers: Vec::new(),
+            cursors: Vec::new(),
         }
     }
 
-    /// The controller has decided another place with the same leader epoch.
+    /// Applies a change of the replicas or the ISR within the same leader epoch.
     pub(crate) fn decided(&mut self, place: &PartitionPlace, counts: ReplicaCounts) {
         let stays = |node: NodeId| place.lane_on(node).is_some();
-        self.readers.retain(|reader| stays(reader.node));
+        self.cursors.retain(|cursor| stays(cursor.node));
         self.replicas.keep(stays);
         self.replicas.decided(
             place.in_sync.clone(),
             place.partition_epoch,
             slack_of(place),
         );
-        (self.count, self.majority) = counts;
+        self.count = counts.settled;
+        self.majority = counts.majority;
         if self.majority.is_none() {
             self.replicas.want_slack(false);
         }
         self.all_are_in_sync = place.in_sync.len() == place.replicas.len();
     }
 
+    /// Allows sending the batches before `end`, and queues the followers that lack them.
     pub(super) fn send_up_to(&mut self, key: PartitionKey, end: Offset) {
         self.sendable_end = self.sendable_end.max(end);
-        for reader in self.readers.iter_mut().filter(|reader| reader.next < end) {
-            reader.list(key);
+        for cursor in self.cursors.iter_mut().filter(|cursor| cursor.next < end) {
+            cursor.enqueue(key);
         }
     }
 
-    /// Replicas may have begun to count. Their batches must not wait for the throttle any longer.
+    /// Queues the partition again for followers that the high watermark waits for. Such a follower
+    /// may have been throttled until now, and its batches must not wait for the throttle any more.
     pub(crate) fn hurry(&self, key: PartitionKey) {
-        for reader in &self.readers {
-            if reader.is_listed && self.replicas.counts(reader.node) {
-                reader.outbox.push(key);
+        for cursor in &self.cursors {
+            if cursor.is_queued && self.replicas.counts(cursor.node) {
+                cursor.outbox.push(key);
             }
         }
     }
 
+    /// Queues the followers that have not been sent these positions.
     pub(super) fn tell_positions(&mut self, key: PartitionKey, positions: Positions) {
-        for reader in &mut self.readers {
-            if reader.last_sent != Some(positions) {
-                reader.list(key);
+        for cursor in &mut self.cursors {
+            if cursor.last_sent != Some(positions) {
+                cursor.enqueue(key);
             }
         }
     }
 
-    /// The empty log begins at a later offset. Each follower learns that with its next read.
-    pub(super) fn restarted(&mut self, key: PartitionKey, start: Offset) {
+    /// Records that the empty log now begins at the later offset `start`. Each follower learns that
+    /// from the next read for it.
+    pub(super) fn note_log_restart(&mut self, key: PartitionKey, start: Offset) {
         self.sendable_end = start;
         self.replicas.delete_before(start);
-        for reader in &mut self.readers {
-            reader.is_listed = false;
-            reader.list(key);
+        for cursor in &mut self.cursors {
+            cursor.is_queued = false;
+            cursor.enqueue(key);
         }
     }
 
-    /// Whether a follower has found in this epoch that it has nothing that this log lacks.
-    pub(super) fn is_read_by(&self, node: NodeId) -> bool {
-        self.readers.iter().any(|reader| reader.node == node)
+    /// Whether a comparison in this leader epoch has shown that the leader has all of a follower's
+    /// records.
+    fn has_cursor_for(&self, node: NodeId) -> bool {
+        self.cursors.iter().any(|cursor| cursor.node == node)
     }
 
-    fn reader(&mut self, outbox: &Rc<Outbox>) -> Option<&mut Reader> {
-        let mut readers = self.readers.iter_mut();
-        readers.find(|reader| Rc::ptr_eq(&reader.outbox, outbox))
+    /// The cursor of the follower on the connection with this outbox.
+    fn cursor(&mut self, outbox: &Rc<Outbox>) -> Option<&mut FollowerCursor> {
+        let mut cursors = self.cursors.iter_mut();
+        cursors.find(|cursor| Rc::ptr_eq(&cursor.outbox, outbox))
     }
 }
 
@@ -219,7 +239,10 @@ fn slack_of(place: &PartitionPlace) -> Slack<NodeId> {
 }
 
 /// The replicas of a partition, if this core leads it under this epoch.
-fn led(hosted: &mut HostedPartition, leader_epoch: LeaderEpoch) -> Option<&mut LeaderReplicas> {
+fn led_replicas(
+    hosted: &mut HostedPartition,
+    leader_epoch: LeaderEpoch,
+) -> Option<&mut LeaderReplicas> {
     let is_current = hosted.partition.leader_epoch() == leader_epoch;
     match &mut hosted.replicas {
         ReplicaRole::Led(led) if is_current => Some(led),
@@ -253,8 +276,8 @@ impl LeaderSide {
         }
     }
 
-    /// Compares a follower's log with this core's. If the follower may copy, the partition gets
-    /// into the outbox. Otherwise returns what to tell it.
+    /// Compares a follower's log with the leader's. If the leader has all of the follower's
+    /// records, queues the partition in `outbox` and returns `None`. Otherwise returns the reply.
     pub fn compare(
         &self,
         outbox: &Rc<Outbox>,
@@ -280,7 +303,7 @@ impl LeaderSide {
                 .lane_on(follower.node)
                 .filter(|_| follower.node != image.node())
         });
-        if has_replica.is_none() || self.checks.holds_back(follower, question) {
+        if has_replica.is_none() || self.checks.note_log_and_hold_back(follower, question) {
             return answer(Content::NotLed);
         }
         let hosted = self.partitions.led_mut(key);
@@ -290,13 +313,15 @@ impl LeaderSide {
         let log_start = hosted.partition.log_start();
         let log_end = hosted.partition.log_end();
         let mut history = hosted.epochs(key);
-        let binding = committed.filter(|one| !self.image.may_be_dropped(key, one.tail.epoch));
-        doubt_first_epoch(&mut history, log_start, binding.map(|one| one.tail.end));
-        // The follower keeps what the leader has freed, so its last record must be the same.
-        let is_unproven = || tail.epoch.is_some() && tail != hosted.tail_at(key, log_start);
+        // The follower's committed records count only if no unclean election has given them up.
+        let committed = committed.filter(|it| !self.image.may_be_dropped(key, it.tail.epoch));
+        doubt_first_epoch(&mut history, log_start, committed.map(|it| it.tail.end));
+        // The follower keeps records that the leader has moved to the object store. So if its log
+        // ends at the leader's local start, the leader epoch of its last record must match.
+        let tail_differs = || tail.epoch.is_some() && tail != hosted.tail_at(key, log_start);
         let needs_store = hosted.has_freed()
-            && (tail.end < log_start || (tail.end == log_start && is_unproven()));
-        let Some(led) = led(&mut hosted, leader_epoch) else {
+            && (tail.end < log_start || (tail.end == log_start && tail_differs()));
+        let Some(led) = led_replicas(&mut hosted, leader_epoch) else {
             return answer(Content::NotLed);
         };
         match compare(tail, &history, (log_start, log_end)) {
@@ -309,16 +334,16 @@ impl LeaderSide {
         let now = now().since_start();
         led.followers_serve |= self.image.with(|image| image.rack(node).is_some());
         led.replicas.joined(node, broker_epoch, log_end, now);
-        for former in led.readers.extract_if(.., |reader| reader.node == node) {
+        for former in led.cursors.extract_if(.., |cursor| cursor.node == node) {
             if !Rc::ptr_eq(&former.outbox, outbox) {
                 former.outbox.replace(key, leader_epoch);
             }
         }
-        led.readers.push(Reader {
+        led.cursors.push(FollowerCursor {
             node,
             outbox: Rc::clone(outbox),
             next: tail.end.max(log_start),
-            is_listed: true,
+            is_queued: true,
             last_sent: None,
         });
         outbox.push(key);
@@ -326,33 +351,34 @@ impl LeaderSide {
         None
     }
 
-    /// A follower reports that its log is durable from `start` to `end`.
-    pub fn copied(
+    /// Handles a follower's report that its log is durable from `start` to `end`. The report may
+    /// advance the high watermark, or let the follower join the ISR.
+    pub fn note_follower_progress(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         leader_epoch: LeaderEpoch,
-        (start, end): (Offset, Offset),
+        start: Offset,
+        end: Offset,
     ) {
         let Some(mut hosted) = self.partitions.led_mut(key) else {
             return;
         };
-        let ends = (
-            hosted.partition.log_end(),
-            hosted.partition.high_watermark(),
-        );
-        let Some(led) = led(&mut hosted, leader_epoch) else {
+        let log_end = hosted.partition.log_end();
+        let high_watermark = hosted.partition.high_watermark();
+        let Some(led) = led_replicas(&mut hosted, leader_epoch) else {
             return;
         };
         // A report counts only from the connection on which the logs were compared.
-        let Some(reader) = led.reader(outbox).filter(|reader| end <= reader.next) else {
+        let Some(cursor) = led.cursor(outbox).filter(|cursor| end <= cursor.next) else {
             return;
         };
-        let node = reader.node;
-        assert!(end <= ends.0, "{key} was sent up to {end} of {}", ends.0);
+        let node = cursor.node;
+        assert!(end <= log_end, "{key} was sent up to {end} of {log_end}");
         if led.replicas.reported_start(node, start) {
             self.lifecycle.cluster_changed();
         }
+        let ends = (log_end, high_watermark);
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.look_at_replicas(key);
         if may_join || hosted.is_slack_due() {
@@ -360,53 +386,54 @@ impl LeaderSide {
         }
     }
 
-    /// The next batches of a partition in the outbox, about `bytes_max` bytes. If there are more,
-    /// the partition gets into the outbox again. `None` if there is nothing to tell any more.
+    /// Reads about `bytes_max` bytes of the next batches of a queued partition. If more remain, the
+    /// partition is queued again. `None` if this core no longer serves it on this connection.
     pub fn next_request(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
         bytes_max: usize,
     ) -> Option<NextRequest> {
-        let (stretch, log) = self.next_stretch(outbox, key)?;
-        if self.throttle(stretch).is_some() {
+        let (planned, log) = self.plan_read(outbox, key)?;
+        if self.throttle_rates(planned).is_some() {
             return Some(NextRequest::Throttled);
         }
-        let BatchRead::Done(read) = stretch.read(&log, bytes_max) else {
+        let BatchRead::Done(read) = planned.read(&log, bytes_max) else {
             return Some(NextRequest::CatchUp);
         };
-        self.request_for(outbox, stretch, read)
+        self.request_for(outbox, planned, read)
             .map(NextRequest::Now)
     }
 
-    /// The rates that limit a read, if any does.
-    fn throttle(&self, stretch: Stretch) -> Option<Rates> {
-        if stretch.is_awaited || stretch.from >= stretch.until {
+    /// The replication throttles that apply to a read. `None` if the read is not throttled.
+    fn throttle_rates(&self, planned: FollowerRead) -> Option<Rates> {
+        if planned.is_awaited || planned.from >= planned.until {
             return None;
         }
         self.image.with(|image| {
-            let topic = image.topic_by_id(stretch.key.topic)?;
-            let index = stretch.key.index;
+            let topic = image.topic_by_id(planned.key.topic)?;
+            let index = planned.key.index;
             let rates = Rates {
                 in_all: image.sending_rate(topic, index),
-                to_follower: image.receiving_rate(topic, index, stretch.follower),
+                to_follower: image.receiving_rate(topic, index, planned.follower),
             };
             rates.in_all.or(rates.to_follower).map(|_| rates)
         })
     }
 
-    fn next_stretch(
+    /// The offsets that the follower on this connection needs next, and a reader for them.
+    fn plan_read(
         &self,
         outbox: &Rc<Outbox>,
         key: PartitionKey,
-    ) -> Option<(Stretch, PartitionReader)> {
+    ) -> Option<(FollowerRead, PartitionReader)> {
         let mut hosted = self.partitions.led_mut(key)?;
         let leader_epoch = hosted.partition.leader_epoch();
-        let led = led(&mut hosted, leader_epoch)?;
-        let Reader {
+        let led = led_replicas(&mut hosted, leader_epoch)?;
+        let FollowerCursor {
             node, next: from, ..
-        } = *led.reader(outbox)?;
-        let stretch = Stretch {
+        } = *led.cursor(outbox)?;
+        let planned = FollowerRead {
             key,
             leader_epoch,
             from,
@@ -414,32 +441,33 @@ impl LeaderSide {
             follower: node,
             is_awaited: led.replicas.counts(node),
         };
-        Some((stretch, hosted.reader(key)))
+        Some((planned, hosted.reader(key)))
     }
 
-    /// Moves a follower behind what was read for it. The result must be sent before any later one.
+    /// Builds the request for the result of a read, and advances the follower's cursor past it. The
+    /// caller must send the request before any later one of the partition.
     fn request_for(
         &self,
         outbox: &Rc<Outbox>,
-        stretch: Stretch,
+        planned: FollowerRead,
         read: Result<Batches, StorageError>,
     ) -> Option<ReplicateRequest> {
-        let Stretch {
+        let FollowerRead {
             key,
             leader_epoch,
             from,
             until,
             ..
-        } = stretch;
+        } = planned;
         let mut hosted = self.partitions.led_mut(key)?;
         let positions = hosted.positions();
         let local_start = hosted.partition.log_start();
         let log_end = hosted.partition.log_end();
-        let led = led(&mut hosted, leader_epoch)?;
+        let led = led_replicas(&mut hosted, leader_epoch)?;
         let sendable_end = led.sendable_end;
         let epoch_start = led.replicas.epoch_start();
         // The follower may have compared the logs again during the read.
-        let reader = led.reader(outbox).filter(|reader| reader.next == from)?;
+        let cursor = led.cursor(outbox).filter(|cursor| cursor.next == from)?;
         // After anything but batches, nothing more is sent until the follower compares again.
         let content = match read {
             Ok(batches) if batches.bufs.is_empty() && from < until => {
@@ -452,18 +480,18 @@ impl LeaderSide {
                     (from..=log_end).contains(&next),
                     "{key} is read from {from} to {next} of {log_end}"
                 );
-                // The follower's `checked_batch` refuses batches that end at `from`.
+                // The follower's `split_checked_batch` refuses batches that end at `from`.
                 assert!(
                     next > from || batches.bufs.is_empty(),
                     "{key} repeats a batch before {from}"
                 );
-                reader.next = next;
-                reader.last_sent = Some(positions);
-                reader.is_listed = false;
-                // After records of earlier epochs, an empty request tells the follower that it has
-                // all of them.
-                if reader.next < sendable_end || from < epoch_start.min(until) {
-                    reader.list(key);
+                cursor.next = next;
+                cursor.last_sent = Some(positions);
+                cursor.is_queued = false;
+                // Records of earlier leader epochs are followed by another request, even an empty
+                // one. An empty request tells the follower that it has caught up.
+                if cursor.next < sendable_end || from < epoch_start.min(until) {
+                    cursor.enqueue(key);
                 }
                 Content::Batches {
                     from,
@@ -490,7 +518,7 @@ impl LeaderSide {
         })
     }
 
-    /// Whether a leader has yet to cut its log. No follower may copy from it until then.
+    /// Whether the leader of a mirror has yet to truncate its log. Followers must wait until then.
     fn awaits_cut(&self, led: &HostedPartition, key: PartitionKey) -> bool {
         let log_end = led.partition.log_end();
         match led.mirror.state {
@@ -503,8 +531,8 @@ impl LeaderSide {
         }
     }
 
-    /// Waits until the whole ISR has exactly the log of this leader. With `needs_all`, no other
-    /// replica may have a record that the leader lacks either.
+    /// Waits until the whole ISR has exactly this leader's log. With `needs_all`, also waits until
+    /// the replicas outside the ISR have shown that they have no record that the leader lacks.
     pub(crate) async fn agreed(
         &self,
         key: PartitionKey,
@@ -518,9 +546,9 @@ impl LeaderSide {
                     .led(key)
                     .filter(|led| self.lease.may_append(led));
                 let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-                let unheard = self.uncompared(&led, key).filter(|_| needs_all);
+                let uncompared = self.uncompared_follower(&led, key).filter(|_| needs_all);
                 let name = || self.image.name_of(key);
-                match unheard {
+                match uncompared {
                     None if led.is_agreed() => return Ok(()),
                     _ if now() < deadline => None,
                     None => Some(format!("{} waits for enough replicas in sync", name())),
@@ -534,24 +562,24 @@ impl LeaderSide {
             if let Some(message) = message {
                 return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
             }
-            sleep(LOOK_EVERY).await;
+            sleep(AGREEMENT_POLL_INTERVAL).await;
         }
     }
 
     /// A node whose replica has not compared its log with this leader's.
-    fn uncompared(&self, hosted: &HostedPartition, key: PartitionKey) -> Option<NodeId> {
+    fn uncompared_follower(&self, hosted: &HostedPartition, key: PartitionKey) -> Option<NodeId> {
         let ReplicaRole::Led(led) = &hosted.replicas else {
             return None;
         };
         self.image.with(|image| {
             let place = image.topic_by_id(key.topic)?.partition(key.index)?;
             let mut nodes = place.replicas.iter().map(|replica| replica.node);
-            nodes.find(|node| *node != image.node() && !led.is_read_by(*node))
+            nodes.find(|node| *node != image.node() && !led.has_cursor_for(*node))
         })
     }
 }
 
-/// As [`LeaderSide::next_request`], but waits for the disk and for the throttle.
+/// Like [`LeaderSide::next_request`], but waits for the disk and for the replication throttle.
 pub async fn catch_up(
     messenger: &Messenger,
     leader: &LeaderSide,
@@ -559,22 +587,22 @@ pub async fn catch_up(
     key: PartitionKey,
     bytes_max: usize,
 ) -> Option<ReplicateRequest> {
-    let (stretch, log) = leader.next_stretch(outbox, key)?;
-    let read = match stretch.read(&log, bytes_max) {
+    let (planned, log) = leader.plan_read(outbox, key)?;
+    let read = match planned.read(&log, bytes_max) {
         BatchRead::Done(read) => read,
         BatchRead::Slow(slow) => slow.finish_for_replica().await,
     };
     let bytes = read.as_ref().map_or(0, |batches| batches.bytes);
-    while let Some(rates) = leader.throttle(leader.next_stretch(outbox, key)?.0) {
+    while let Some(rates) = leader.throttle_rates(leader.plan_read(outbox, key)?.0) {
         let waiting = Box::new(PassThrottle {
-            follower: stretch.follower,
+            follower: planned.follower,
             bytes,
             rates,
         });
-        // The core ends only when the node stops.
+        // The ask fails only if the throttle's core has ended, which means that the node stops.
         let passed = messenger.ask(THROTTLE_CORE, waiting).await.ok()?;
         let Err(pause) = passed else { break };
         sleep(pause).await;
     }
-    leader.request_for(outbox, stretch, read)
+    leader.request_for(outbox, planned, read)
 }

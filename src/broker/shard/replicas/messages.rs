@@ -5,41 +5,43 @@ use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::{LogTail, Overlap};
 use streambus_shards::Buf;
 
-/// A follower's question whether its log continues the leader's.
+/// A follower asks whether the leader has all of the follower's records. This takes the place of
+/// Kafka's `OffsetsForLeaderEpoch`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Comparison {
     /// The partition.
     pub key: PartitionKey,
     /// The leader epoch that the follower knows.
     pub leader_epoch: LeaderEpoch,
-    /// The end of its log.
+    /// The follower's log end, with the leader epoch of its last record.
     pub tail: LogTail,
-    /// What it vouches for, from cluster version 2 on.
+    /// The committed records that the follower has. `None` if its log may have holes.
     pub committed: Option<CommittedLog>,
 }
 
-/// The records that a follower knows to be committed. It has all of them.
+/// The records that a follower knows to be committed. The follower has all of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct CommittedLog {
-    /// Its log start.
+    /// The follower's log start.
     pub log_start: Offset,
-    /// Its high watermark, with the leader epoch of the record before.
+    /// The follower's high watermark, with the leader epoch of the record before that offset.
     pub tail: LogTail,
 }
 
 /// What a follower tells its leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReplicateAck {
-    /// It wants to copy the partition.
+    /// The follower wants to replicate the partition, and describes its log.
     Compare(Comparison),
-    /// Its log is durable, or cached, from the first of these offsets to the second.
+    /// The follower's log start, and the end of what it has synced (or cached, with
+    /// `write.caching`).
     Durable(PartitionKey, LeaderEpoch, (Offset, Offset)),
 }
 
 impl ReplicateAck {
-    /// Whether its offsets can be those of one log. The follower asserts this, and the leader
-    /// refuses a report without it: committed records beyond a log's end would cost the leadership,
-    /// and a start beyond the end would confirm a deletion.
+    /// Whether the offsets are in a possible order. The follower asserts this, and the leader
+    /// refuses other messages. Committed records beyond the log end would make the leader resign,
+    /// and a log start beyond the end would wrongly confirm a deletion.
     pub fn is_ordered(&self) -> bool {
         match self {
             ReplicateAck::Compare(Comparison {
@@ -59,7 +61,8 @@ pub struct Positions {
     pub high_watermark: Offset,
     /// Whether every replica is in the ISR.
     pub all_are_in_sync: bool,
-    /// The end of what the whole ISR has, if the partition has slack.
+    /// The end of the records that the whole ISR has. `None` unless the partition has slack, which
+    /// lets the high watermark pass that offset.
     pub held_by_all: Option<Offset>,
 }
 
@@ -70,25 +73,26 @@ pub struct ReplicateRequest {
     pub key: PartitionKey,
     /// The leader epoch.
     pub leader_epoch: LeaderEpoch,
-    /// What it is about.
+    /// The batches, or the reason why there are none.
     pub content: Content,
 }
 
-/// See [`ReplicateRequest`].
+/// The body of a [`ReplicateRequest`].
 #[derive(Debug, Clone)]
 pub enum Content {
     /// The next batches, in order. There may be none.
     Batches {
         /// The offset up to which the leader has sent batches before.
         from: Offset,
-        /// Where the leader's log stands.
+        /// The leader's log start and high watermark.
         positions: Positions,
         /// Whole batches.
         batches: Vec<Buf>,
     },
-    /// The follower has something that the leader does not have.
+    /// The logs diverge: the follower has records that the leader does not have.
     Differs(Overlap),
-    /// Only the store has the records before this offset. The follower begins anew after those.
+    /// Only the object store has the records before this offset. The follower restarts its log
+    /// after the uploaded records.
     Tiered(Offset),
     /// This core does not lead the partition in that epoch. The follower asks again later.
     NotLed,

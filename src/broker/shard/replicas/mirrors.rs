@@ -1,5 +1,5 @@
-//! What a mirror changes for replicas: a leader cuts its own log (`cuts`), and waits until its
-//! followers agree (`leading`).
+//! How mirroring affects replicas: a leader truncates its own log (`cuts`), and waits until its
+//! followers have the same log (`leading`).
 //!
 //! Followers need nothing new. They compare their logs with the leader's, as after an election.
 
@@ -16,11 +16,12 @@ use crate::image::CoreImage;
 /// What a hosted partition knows of mirrors.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct HostedMirror {
-    /// The state of its topic.
+    /// The mirror state of the partition's topic.
     pub(crate) state: MirrorState,
     /// The leader epoch in which this core has written a marker that resets the producers.
     pub(crate) reset_in: Option<LeaderEpoch>,
-    /// A promotion has ended the claims of all earlier leader epochs.
+    /// Set when a mirror of this topic is promoted. A record of an earlier leader epoch is no
+    /// longer a writer's claim on the partition.
     pub(crate) claims_start: Option<LeaderEpoch>,
 }
 
@@ -49,7 +50,8 @@ impl HostedMirror {
 }
 
 impl HostedPartition {
-    /// Where this log would end after the rewind of a failover, if it ends at `end` now.
+    /// Where a log that ends at `end` will end after a failover's rewind. The rewind truncates
+    /// mirrored records only, so it returns `end` once the log has records of this cluster.
     pub(crate) fn rewound(&self, image: &CoreImage, key: PartitionKey, end: Offset) -> Offset {
         match image.with(|image| image.rewind(key)) {
             Some((offset, first_own)) if self.tail_at(key, end).epoch < Some(first_own) => {
@@ -64,7 +66,7 @@ impl HostedPartition {
     pub(crate) fn irrevocable_end(&self, image: &CoreImage, key: PartitionKey) -> Offset {
         let log = &self.partition;
         let stable_end = self.partition.last_stable_offset();
-        // A replica that has missed the switch learns of it before it removes the records.
+        // A replica that has missed the failover sees it in the metadata before it truncates.
         let is_behind = self.rewound(image, key, log.log_end()) < log.log_end();
         let floor = image.with(|image| image.rewind_floor(key));
         match floor.or(is_behind.then_some(Offset(0))) {
@@ -73,15 +75,17 @@ impl HostedPartition {
         }
     }
 
-    /// Whether a promotion has come since the last record, so that its writer has no claim.
+    /// Whether a mirror of this topic was promoted after the last record was written. That ends the
+    /// claim of the record's writer.
     pub(crate) fn has_ended_claims(&self, key: PartitionKey) -> bool {
         let last_epoch = || self.tail_at(key, self.partition.log_end()).epoch;
         let start = self.mirror.claims_start;
         start.is_some_and(|start| last_epoch() < Some(start))
     }
 
-    /// The high watermark alone would not do: a follower that has not compared its log in this
-    /// epoch may have more records, and may be elected.
+    /// Whether every replica in the ISR has reported the leader's whole log in this leader epoch.
+    /// The high watermark alone does not show that: a follower that has not compared its log in
+    /// this epoch may have more records, and may be elected.
     pub(super) fn is_agreed(&self) -> bool {
         let durable_end = self.partition.durable_end();
         let committed = match &self.replicas {

@@ -1,7 +1,10 @@
-//! Keeps the logs of this core equal to the other replicas of their partitions.
+//! Replicates the partitions of this core, as their leader or as a follower.
 //!
-//! [`streambus_rules::partition::life`] has the states of a replica, and decides between them. This
-//! module carries that out. It has no socket and no encoding: the crate `replication` does.
+//! Unlike in Kafka, followers do not fetch. A follower asks once whether its log matches the
+//! leader's. The leader then pushes batches, and the follower reports what it has synced.
+//!
+//! [`streambus_rules::partition::life`] has the states of a replica, and decides the transitions.
+//! This module carries them out. The sockets and the encoding are in the crate `replication`.
 //!
 //! | Part | Job |
 //! |---|---|
@@ -10,7 +13,7 @@
 //! | `following` | a follower compares its log with the leader's, and appends batches |
 //! | `cuts`, `second_logs`, `mirrors` | a log is truncated, or replaced by a new copy |
 //! | `checks`, `awaited_logs` | logs are compared before one of them leads |
-//! | `holes`, `damage`, `cache_marks` | what a log may have lost: by a repair, by decay, or with `write.caching` |
+//! | `holes`, `damage`, `cache_marks` | what a log may have lost: by a repair, by corruption, or with `write.caching` |
 
 mod awaited_logs;
 mod cache_marks;
@@ -50,17 +53,17 @@ pub(super) use second_logs::{SecondLogs, SideLog, drop_side_logs, sealed};
 pub(super) use sources::ReplicaSources;
 pub use sources::Source;
 
-/// Offsets of other nodes are below this, so that no sum overflows. At a billion records a second,
-/// a log reaches it after 146 years.
+/// Offsets that other nodes send must be below this, so that no sum overflows. At a billion records
+/// a second, a log reaches this offset after 146 years.
 pub const OFFSET_MAX: i64 = 1 << 62;
 
 /// What this core knows of a partition's replicas on other nodes.
 pub(super) enum ReplicaRole {
-    /// There are none.
+    /// The partition has no other replica.
     None,
     /// This core leads the partition.
     Led(Box<LeaderReplicas>),
-    /// Another node leads it.
+    /// This core follows the partition's leader.
     Followed(FollowerReplica),
 }
 

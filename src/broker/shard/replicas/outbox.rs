@@ -9,23 +9,24 @@ use streambus_shards::sync::{Notified, Notify};
 
 use super::{Content, ReplicateRequest};
 
-/// Partitions about which there is something to tell the other end of a connection.
+/// The partitions for which a message to the other end of a replication connection is pending. The
+/// connection's task takes the keys, and builds each message only when it can send it.
 #[derive(Default)]
 pub struct Outbox {
     keys: RefCell<Vec<PartitionKey>>,
-    /// The partitions that another connection of the same node has asked for since.
+    /// The partitions that the follower has since asked for on another connection.
     replaced: RefCell<BTreeMap<PartitionKey, LeaderEpoch>>,
     came: Notify,
 }
 
 impl Outbox {
-    /// Adds a partition. The caller knows whether it is in the list already.
+    /// Queues a partition. Duplicates are not removed, so the caller tracks what it has queued.
     pub fn push(&self, key: PartitionKey) {
         self.keys.borrow_mut().push(key);
         self.came.notify_one();
     }
 
-    /// Wakes whoever waits for partitions.
+    /// Wakes the task that waits for partitions.
     pub fn wake(&self) {
         self.came.notify_one();
     }
@@ -47,19 +48,23 @@ impl Outbox {
         }
     }
 
-    /// Takes the partitions that are there now.
+    /// Takes the queued partitions without waiting.
     pub fn take(&self) -> Vec<PartitionKey> {
         self.keys.take()
     }
 
-    /// Has the follower ask again. The other connection may be one that it has given up, whose
-    /// question came late. It would then wait on this one forever.
+    /// Records that another connection has taken over a partition, so the follower gets `NotLed` on
+    /// this one and asks again. Otherwise the follower could wait forever:
+    ///
+    /// 1. The follower asks on connection A, gives A up, and asks again on connection B.
+    /// 2. The leader reads B's question first. A's question arrives late, and replaces it.
+    /// 3. The leader sends on A, while the follower listens only on B.
     pub(super) fn replace(&self, key: PartitionKey, leader_epoch: LeaderEpoch) {
         self.replaced.borrow_mut().insert(key, leader_epoch);
         self.wake();
     }
 
-    /// Takes what to tell the follower about those partitions.
+    /// Takes a `NotLed` message for each partition that another connection has taken over.
     pub fn take_replaced(&self) -> impl Iterator<Item = ReplicateRequest> + use<> {
         let replaced = self.replaced.take().into_iter();
         replaced.map(|(key, leader_epoch)| ReplicateRequest {

@@ -1,11 +1,12 @@
 //! The second log of a replica that recopies: see [`streambus_rules::partition::life`].
 //!
-//! The second log is in the replica's lane, under a key that no partition has. The first log stays
-//! the replica meanwhile, so it can win an election. These steps survive a crash:
+//! A replica that must copy records again writes them to a second log first. That log is in the
+//! replica's lane, under a key that no partition has. The first log stays the replica meanwhile, so
+//! it can win an election. These steps survive a crash:
 //!
-//! 1. The follower appends its leader's batches to the second log. A start discards it.
-//! 2. The second log has each committed record. An empty third log, the **seal**, says so. Its key
-//!    and its log start name the truncation. From here on, a start repeats step 3.
+//! 1. The follower appends its leader's batches to the second log. A restart discards that log.
+//! 2. Once the second log has each committed record, an empty third log, the **seal**, is written.
+//!    The seal's key and log start name the truncation. From here on, a restart repeats step 3.
 //! 3. The first log is truncated, and gets the batches of the second.
 //! 4. The seal is dropped, and then the second log.
 //!
@@ -28,7 +29,7 @@ use crate::lanes::Lanes;
 use crate::parts::BaseParts;
 use crate::upkeep::Space;
 
-/// The bits of an index that a partition may use. The two above them say what else a log is.
+/// The bits of a key's index that hold the partition number. The next two bits hold a [`SideLog`].
 const INDEX_BITS: u32 = 28;
 
 /// A log in a lane that belongs to a partition, and is not its replica.
@@ -49,22 +50,22 @@ impl SideLog {
         PartitionKey { index, ..key }
     }
 
-    /// The partition that a log belongs to. `None` if the key is that of a partition.
+    /// The partition that a side log belongs to. `None` if the key is not that of a side log.
     pub(crate) fn owner(key: PartitionKey) -> Option<PartitionKey> {
         let index = key.index & ((1 << INDEX_BITS) - 1);
         (index != key.index).then_some(PartitionKey { index, ..key })
     }
 }
 
-/// What the second log of a partition replaces, if it is sealed.
+/// The truncation that a partition's seal names. `None` if the partition has no sealed second log.
 pub(crate) fn sealed(lane: &Lane, key: PartitionKey) -> Option<Truncation> {
     let offset = |seal: SideLog| lane.ends(seal.of(key)).map(|ends| ends.start);
     let of_end = offset(SideLog::SealOfEnd).map(Truncation::To);
     of_end.or_else(|| offset(SideLog::SealOfAll).map(Truncation::Fully))
 }
 
-/// The ends of what a lane has of a partition, in its log or in a sealed second one. `None` for the
-/// key of a side log.
+/// The start and end of the records that a lane has of a partition. A sealed second log counts as
+/// if it had already replaced the truncated records. `None` for the key of a side log.
 pub fn held_ends(lane: &Lane, key: PartitionKey) -> Option<LogEnds> {
     let first = lane.ends(key).filter(|_| SideLog::owner(key).is_none())?;
     let second = sealed(lane, key).zip(lane.ends(SideLog::Second.of(key)));
@@ -119,8 +120,8 @@ impl SecondLogs {
         }
     }
 
-    /// Drops a second log in the background, unless it is sealed. Returns whether the lane has none
-    /// and drops none, so that another can begin.
+    /// Drops a partition's second log from lane `number` in the background, unless it is sealed.
+    /// Returns `true` only if no second log is left there, so that a new one can begin at once.
     pub(crate) fn discard(&self, key: PartitionKey, number: u16) -> bool {
         let second = SideLog::Second.of(key);
         let Some(lane) = self.lanes.get(number).cloned() else {
@@ -135,7 +136,7 @@ impl SecondLogs {
         let lanes = Rc::clone(&self.lanes);
         lanes.begin_dropping(second, number);
         spawn(async move {
-            // It fails only if the lane has stopped. The next start discards the log then.
+            // The drop fails only if the lane has stopped. The next start then discards the log.
             if lane.drop_partition(second).await.is_ok() {
                 lanes.dropped(second, number);
             }
@@ -144,8 +145,8 @@ impl SecondLogs {
         false
     }
 
-    /// Whether the disk has room for `bytes` more, and for what an earlier attempt has needed. If
-    /// not, health names the replica.
+    /// Whether the disk has room for `bytes`, and for as much as an earlier attempt needed.
+    /// If not, the replica is recorded as waiting, and appears in the health report.
     pub(super) fn has_room(&self, hosted: &HostedPartition, key: PartitionKey, bytes: u64) -> bool {
         let mut waiting = self.waiting.borrow_mut();
         let needed = waiting.remove(&key).unwrap_or(0).max(bytes);
@@ -157,7 +158,7 @@ impl SecondLogs {
         has_room
     }
 
-    /// An attempt has filled the disk. The next one waits for this many free bytes.
+    /// Records that a recopy has run out of space. The next attempt waits for this many free bytes.
     pub(super) fn await_room(&self, key: PartitionKey, bytes: u64) {
         self.waiting.borrow_mut().insert(key, bytes);
     }
@@ -167,7 +168,7 @@ impl SecondLogs {
         self.waiting.borrow().contains_key(&key)
     }
 
-    /// What health says of the replicas that wait for free space.
+    /// The replicas that wait for free space, for the health report.
     pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         let mut waiting = self.waiting.borrow_mut();
         waiting.retain(|key, _| {

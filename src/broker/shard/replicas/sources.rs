@@ -1,4 +1,4 @@
-//! The cores of other nodes that this core copies from.
+//! The leaders' cores from which this core replicates. Each of these **sources** has one outbox.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ use crate::roles::Role;
 pub struct Source {
     /// The node.
     pub node: NodeId,
-    /// The number of the core there.
+    /// The number of the core on that node.
     pub core: u16,
     /// The partitions for which a message to the source is pending.
     pub outbox: Rc<Outbox>,
@@ -30,48 +30,50 @@ pub struct Source {
 /// The sources of one core.
 pub struct ReplicaSources {
     by_core: RefCell<BTreeMap<(NodeId, u16), Rc<Outbox>>>,
-    new: RefCell<Vec<Source>>,
-    came: Notify,
+    /// The sources that [`ReplicaSources::next_source`] has not returned yet.
+    unannounced: RefCell<Vec<Source>>,
+    source_added: Notify,
     image: Rc<CoreImage>,
-    /// The only source, if the partitions are the copies of moves.
-    of_copies: Option<Rc<Outbox>>,
+    /// Set only for the copies of moves between lanes, which all share this outbox.
+    copies_outbox: Option<Rc<Outbox>>,
 }
 
 impl ReplicaSources {
-    pub(crate) fn new(base: &BaseParts, of_copies: Option<Rc<Outbox>>) -> ReplicaSources {
+    pub(crate) fn new(base: &BaseParts, copies_outbox: Option<Rc<Outbox>>) -> ReplicaSources {
         ReplicaSources {
             by_core: RefCell::default(),
-            new: RefCell::default(),
-            came: Notify::default(),
+            unannounced: RefCell::default(),
+            source_added: Notify::default(),
             image: Rc::clone(&base.image),
-            of_copies,
+            copies_outbox,
         }
     }
 
-    fn of(&self, node: NodeId, core: u16) -> Rc<Outbox> {
+    /// The outbox for a leader's core. The first call for that core announces a new source.
+    fn outbox_for(&self, node: NodeId, core: u16) -> Rc<Outbox> {
         let mut by_core = self.by_core.borrow_mut();
         let outbox = by_core.entry((node, core)).or_insert_with(|| {
             let outbox = Rc::new(Outbox::default());
-            self.new.borrow_mut().push(Source {
+            self.unannounced.borrow_mut().push(Source {
                 node,
                 core,
                 outbox: Rc::clone(&outbox),
             });
-            self.came.notify_one();
+            self.source_added.notify_one();
             outbox
         });
         Rc::clone(outbox)
     }
 
-    /// Waits for a core of another node that this core begins to copy from.
+    /// Waits for the next new source. The caller opens the connection to it.
     pub async fn next_source(&self) -> Source {
         loop {
-            let came = self.came.notified();
-            let next = self.new.borrow_mut().pop();
+            let added = self.source_added.notified();
+            let next = self.unannounced.borrow_mut().pop();
             if let Some(source) = next {
                 return source;
             }
-            came.await;
+            added.await;
         }
     }
 
@@ -84,11 +86,14 @@ impl ReplicaSources {
         self.image.with(|image| {
             let topic = image.topic_by_id(key.topic);
             let majority = topic.and_then(|topic| image.majority(topic, key.index));
-            (self.image.settled_replicas(key), majority)
+            ReplicaCounts {
+                settled: self.image.settled_replicas(key),
+                majority,
+            }
         })
     }
 
-    /// What is known of the replicas when a role begins: nothing that was known before.
+    /// The initial replication state for a new role. Nothing carries over from the previous role.
     pub(crate) fn replica_role(
         &self,
         key: PartitionKey,
@@ -97,13 +102,13 @@ impl ReplicaSources {
         partition: &Partition,
     ) -> ReplicaRole {
         let moving = self.image.with(|image| image.core_move(key, image.node()));
-        let stands_still = moving.is_some_and(|(_, it)| it.stage == MoveStage::HandingOver);
-        if let Some(outbox) = self
-            .of_copies
-            .clone()
-            .or_else(|| stands_still.then(Rc::default))
-        {
-            return ReplicaRole::Followed(FollowerReplica::new(outbox));
+        let is_handing_over = moving.is_some_and(|(_, it)| it.stage == MoveStage::HandingOver);
+        if let Some(outbox) = &self.copies_outbox {
+            return ReplicaRole::Followed(FollowerReplica::new(Rc::clone(outbox)));
+        }
+        if is_handing_over {
+            // No connection serves this outbox, so the replica gets no more records.
+            return ReplicaRole::Followed(FollowerReplica::new(Rc::default()));
         }
         if place.replicas.len() < 2 {
             return ReplicaRole::None;
@@ -112,7 +117,8 @@ impl ReplicaSources {
             Role::Leader(_) => ReplicaRole::Led(Box::new(LeaderReplicas::new(
                 place,
                 self.replica_counts(key),
-                (partition, self.image.with(|image| image.tier_head(key))),
+                partition,
+                self.image.with(|image| image.tier_head(key)),
                 now().since_start(),
             ))),
             Role::Follower(_, leader) => {
@@ -120,7 +126,7 @@ impl ReplicaSources {
                     .image
                     .with(|image| image.registration(leader).map(|one| one.cores));
                 let core = place.leader_lane() % cores.unwrap_or(1).max(1);
-                ReplicaRole::Followed(FollowerReplica::new(self.of(leader, core)))
+                ReplicaRole::Followed(FollowerReplica::new(self.outbox_for(leader, core)))
             }
         }
     }

@@ -160,7 +160,7 @@ async fn older_positions(shard: Rc<Shard>) {
         shard
             .replicas
             .leader
-            .copied(&outbox, key, leader_epoch, (Offset(0), Offset(1)));
+            .note_follower_progress(&outbox, key, leader_epoch, Offset(0), Offset(1));
         shard
             .partitions
             .get(key)

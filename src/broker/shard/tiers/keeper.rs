@@ -307,7 +307,7 @@ impl TierKeeper {
                 "the leader's log lacks uploaded records; it goes on after them"
             );
             let producers = stored.filter(|(at, _)| *at == end).unwrap_or_default().1;
-            self.cuts.restart_at(&mut hosted, key, (end, producers));
+            self.cuts.restart_at(&mut hosted, key, end, producers);
         }
     }
 }

@@ -1,9 +1,9 @@
-//! Keeps a follower's committed records from a leader that has lost them.
+//! Protects a follower's committed records from a leader that has lost them.
 //!
-//! A follower tells its leader what it knows to be committed. A leader that lacks some of it has
-//! the controller elect this follower: see [`super::super::checks`]. It can't if it has committed
-//! other records in their place. The follower then keeps its log and stays out of the ISR, until an
-//! operator chooses between the two.
+//! A follower tells its leader which records it knows to be committed. A leader that lacks some of
+//! them asks the controller to elect this follower: see [`super::super::checks`]. That is not
+//! possible once the leader has committed other records at those offsets. The follower then keeps
+//! its log and stays out of the ISR, until an operator chooses between the two logs.
 //!
 //! This needs cluster version 2. Before it, the metadata do not say that an election was unclean.
 
@@ -20,7 +20,8 @@ use crate::replicas::checks::would_hide_a_planted_bug;
 use crate::replicas::{CommittedLog, FollowerSide};
 
 impl FollowerSide {
-    /// What a replica vouches for. `None` if a repair has left holes in it.
+    /// The committed records that a follower reports to its leader. `None` if the log may have
+    /// holes or be outdated.
     pub(super) fn committed_log(
         &self,
         hosted: &mut HostedPartition,
@@ -45,7 +46,8 @@ impl FollowerSide {
         })
     }
 
-    /// The offset before which a replica removes no record because its leader's log differs.
+    /// The offset below which a follower refuses to truncate for a diverging leader. This is the
+    /// high watermark, or 0 if an unclean election may give up committed records.
     pub(super) fn kept_until(&self, hosted: &mut HostedPartition, key: PartitionKey) -> Offset {
         let prefers_leader = hosted.settings().unclean_leader_election_enable;
         let committed = self.committed_log(hosted, key);
@@ -85,7 +87,7 @@ impl FollowerSide {
         })
     }
 
-    /// The offset before which a record of this log may have replaced an older one of its key.
+    /// The offset before which compaction may have let a record replace an older one of its key.
     pub(super) fn compacted_until(&self, hosted: &HostedPartition, key: PartitionKey) -> Offset {
         let log = &hosted.partition;
         // The log may be the copy of a compacted one, and a crash may have lowered its watermark.

@@ -1,4 +1,5 @@
-//! Lets a follower copy records again while it keeps its own: see [`super::super::second_logs`].
+//! Lets a follower copy records again into a second log, while its first log stays the replica: see
+//! [`super::super::second_logs`].
 
 use std::rc::Rc;
 
@@ -12,8 +13,8 @@ use super::{FollowerSide, ReplicateOutcome};
 use crate::hosted::HostedPartition;
 use crate::replicas::second_logs::{SideLog, removed_bytes};
 
-/// What a replica that recopies asks its leader to continue.
-pub(super) fn second_tail(
+/// The end of the second log, which a recopying replica sends in place of its own log's end.
+pub(super) fn second_log_tail(
     hosted: &HostedPartition,
     key: PartitionKey,
     truncation: Truncation,
@@ -28,7 +29,8 @@ pub(super) fn second_tail(
 }
 
 impl FollowerSide {
-    /// Returns whether the recopy can begin now. If not, the replica is a follower again.
+    /// Checks that the lane has no old second log, and has room for a new one. If not, abandons the
+    /// recopy and returns `false`.
     pub(super) fn begin_recopy(
         &self,
         hosted: &mut HostedPartition,
@@ -50,8 +52,9 @@ impl FollowerSide {
         self.second_logs.discard(key, hosted.lane_number());
     }
 
-    /// The leader can't continue the second log.
-    pub(super) fn recopy_differs(
+    /// Handles the reply that the second log diverges from the leader's. If the leader has deleted
+    /// the next records, the second log restarts at the leader's start. Otherwise it is abandoned.
+    pub(super) fn handle_recopy_divergence(
         &self,
         hosted: &mut HostedPartition,
         key: PartitionKey,
@@ -74,7 +77,7 @@ impl FollowerSide {
     ) -> ReplicateOutcome {
         let lane = Rc::clone(hosted.lane());
         let second = SideLog::Second.of(key);
-        // The replicas that serve get the last free space.
+        // Leave the last free space to the replicas that are in service.
         let appended = if self.space.is_nearly_full(&lane, &self.metrics) {
             Err(AppendError::NoSpace)
         } else {
@@ -85,7 +88,7 @@ impl FollowerSide {
             Err(AppendError::Full) => ReplicateOutcome::Full(lane),
             Err(refused) => {
                 if refused == AppendError::NoSpace {
-                    // The rest is of unknown size. Doubling bounds the number of attempts.
+                    // The full size is unknown. Waiting for twice the space bounds the attempts.
                     let bytes = lane.size_bytes(second).unwrap_or(0);
                     self.second_logs.await_room(key, 2 * bytes);
                 }

@@ -1,4 +1,5 @@
-//! Lets a follower begin where the uploaded records end, if its leader has freed what it lacks.
+//! Restarts a follower's log after the uploaded records, if only the object store still has the
+//! records that the follower needs next.
 
 use std::rc::Rc;
 
@@ -9,16 +10,18 @@ use streambus_rules::partition::custody::Proof;
 use streambus_rules::partition::life::FetchStep;
 use streambus_shards::{sleep, spawn};
 
-use super::{FollowerSide, LONG_PAUSE, followed};
+use super::{FollowerSide, LONG_BACKOFF, follower_state};
 use crate::replicas::Source;
 
 impl FollowerSide {
-    /// The leader's disk starts at `leaders_start`. A node that can't read the store stays out of
-    /// the ISR: as the leader, it could not serve the partition.
+    /// Handles the reply that the leader's local log starts at `leaders_start`. The follower first
+    /// verifies that it can read the object store. A node that can't stays out of the ISR, because
+    /// it could not serve the partition as the leader.
     pub(super) fn begin_after_tier(
         self: &Rc<Self>,
         source: &Source,
-        (key, epoch): (PartitionKey, LeaderEpoch),
+        key: PartitionKey,
+        epoch: LeaderEpoch,
         leaders_start: Offset,
     ) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
@@ -28,7 +31,7 @@ impl FollowerSide {
             .tier
             .clone()
             .filter(|tier| tier.head().end >= leaders_start);
-        if followed(&mut hosted, &source.outbox, epoch).is_none() {
+        if follower_state(&mut hosted, &source.outbox, epoch).is_none() {
             return;
         }
         self.abandon_recopy(&mut hosted, key);
@@ -36,30 +39,31 @@ impl FollowerSide {
         let follower = Rc::clone(self);
         let source = source.clone();
         spawn(async move {
-            // Without a head that reaches so far, the metadata of this node are behind.
+            // If no tier head reaches the leader's start, this node's metadata are behind.
             let stored = match &tier {
                 Some(tier) => tier.verify().await.ok(),
                 None => None,
             };
             if tier.is_some() && stored.is_none() {
-                sleep(LONG_PAUSE).await;
+                sleep(LONG_BACKOFF).await;
             }
-            let waits = follower.partitions.get_mut(key).is_some_and(|mut hosted| {
-                followed(&mut hosted, &source.outbox, epoch).is_some()
+            let is_still_waiting = follower.partitions.get_mut(key).is_some_and(|mut hosted| {
+                follower_state(&mut hosted, &source.outbox, epoch).is_some()
                     && hosted.life.step() == Some(FetchStep::BackingOff)
             });
-            if waits {
-                follower.ask_later(&source, key, epoch);
-                if let Some(stored) = stored {
-                    follower.restart_at(key, stored);
+            if is_still_waiting {
+                follower.back_off(&source, key, epoch);
+                if let Some((start, producers)) = stored {
+                    follower.restart_at(key, start, producers);
                 }
             }
         })
         .detach();
     }
 
-    /// Empties a log that has nothing after `start`, and gives it the producers there.
-    pub(crate) fn restart_at(&self, key: PartitionKey, (start, mut producers): (Offset, Vec<u8>)) {
+    /// Empties a log and restarts it at `start`, with the encoded producer state at that offset.
+    /// Does nothing if the log has records from `start` on, which the object store lacks.
+    pub(crate) fn restart_at(&self, key: PartitionKey, start: Offset, mut producers: Vec<u8>) {
         let hosted = self.partitions.get_mut(key);
         let hosted = hosted.filter(|it| {
             !it.is_being_cut() && Proof::Store(start).lets_go(Offset(0)..it.partition.log_end())
@@ -69,7 +73,7 @@ impl FollowerSide {
             if planted::on("tier-forgets-the-producers") {
                 producers.clear();
             }
-            self.cuts.restart_at(&mut hosted, key, (start, producers));
+            self.cuts.restart_at(&mut hosted, key, start, producers);
         }
     }
 }
