@@ -310,7 +310,7 @@ async fn meet_other_nodes(
         holes = read_holes().await;
     }
     for of_lane in holes {
-        replicas::cut_out(shard, of_lane);
+        replicas::recopy_holes(shard, of_lane);
     }
     shard.replicas.checks.begin(
         shard.messenger.clone(),

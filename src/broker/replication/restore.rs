@@ -38,7 +38,7 @@ pub(super) async fn keep_restoring(
         let blocks = lane.damaged_blocks();
         failed.retain(|block| blocks.contains(block));
         reports
-            .tend(&shard, &lane.lost_from(&failed), &can_read)
+            .report_and_recopy(&shard, &lane.lost_from(&failed), &can_read)
             .await;
         for block in blocks {
             failed.retain(|other| *other != block);
@@ -47,7 +47,7 @@ pub(super) async fn keep_restoring(
             }
             failed.push(block);
             reports
-                .tend(&shard, &lane.lost_from(&failed), &can_read)
+                .report_and_recopy(&shard, &lane.lost_from(&failed), &can_read)
                 .await;
             sleep(PAUSE_AFTER_FAILURE).await;
         }

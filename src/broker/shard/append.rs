@@ -656,7 +656,7 @@ pub(super) async fn append_here(
 ) -> Vec<AppendState> {
     // All take their place in a line before this waits for any of them. So a batch that waits
     // delays no other partition, and the next request can't overtake it.
-    shard.writers.producers.bound();
+    shard.writers.producers.enforce_memory_limit();
     let mut scans_left = SCANS_AT_ONCE_MAX;
     let mut work = LongWork::default();
     let mut bytes = 0;

@@ -69,7 +69,7 @@ impl RecordRules {
 
     /// Whether the timestamps in a compressed batch's header are plausible and allowed, so that the
     /// batch need not be decompressed to check them.
-    pub(super) fn believe(&self, batch: &BatchView<'_>) -> bool {
+    pub(super) fn trusts_header(&self, batch: &BatchView<'_>) -> bool {
         let base = batch.base_timestamp();
         let newest = batch.max_timestamp();
         let allowed = |timestamps: &RangeInclusive<i64>| {
@@ -82,7 +82,7 @@ impl RecordRules {
     }
 
     /// Whether all timestamps of a batch are allowed.
-    pub(super) fn allow(&self, range: TimestampRange) -> bool {
+    pub(super) fn allows_timestamps(&self, range: TimestampRange) -> bool {
         let Some(timestamps) = &self.timestamps else {
             return true;
         };
@@ -131,7 +131,7 @@ impl Contents {
 
     /// Checks the next record. Only a wrong offset delta ends the scan early. After other faults
     /// the scan goes on, so that the refusal can count them.
-    pub(super) fn see(&mut self, record: ScannedRecord) -> ControlFlow<()> {
+    pub(super) fn check_record(&mut self, record: ScannedRecord) -> ControlFlow<()> {
         let index = self.count;
         if record.offset_delta != index {
             self.has_wrong_offset_delta = true;
@@ -162,7 +162,7 @@ impl Contents {
     ///
     /// # Errors
     /// With Kafka's code, and the records that are at fault.
-    pub(super) fn verdict(&self) -> Result<i64, AppendRefusal> {
+    pub(super) fn max_timestamp_or_refusal(&self) -> Result<i64, AppendRefusal> {
         if self.has_wrong_offset_delta {
             return Err(unsound(&RecordsError::Invalid(
                 "offset deltas are not 0, 1, 2, …",
@@ -277,7 +277,7 @@ mod tests {
             set_max_timestamp(&mut bytes, newest);
             let batch = BatchView::produced(&bytes).unwrap();
             assert_eq!(
-                rules(100, 10).believe(&batch),
+                rules(100, 10).trusts_header(&batch),
                 believed,
                 "{base} to {newest}"
             );
@@ -285,7 +285,7 @@ mod tests {
                 keys: true,
                 timestamps: None,
             };
-            assert!(broker_clock.believe(&batch));
+            assert!(broker_clock.trusts_header(&batch));
         }
     }
 
@@ -308,11 +308,15 @@ mod tests {
             for timestamp in timestamps {
                 range.see(*timestamp);
             }
-            assert_eq!(rules(100, 10).allow(range), allowed, "{timestamps:?}");
+            assert_eq!(
+                rules(100, 10).allows_timestamps(range),
+                allowed,
+                "{timestamps:?}"
+            );
         }
         let mut range = TimestampRange::EMPTY;
         range.see(i64::MAX);
-        assert!(rules(i64::MAX, i64::MAX).allow(range));
+        assert!(rules(i64::MAX, i64::MAX).allows_timestamps(range));
     }
 
     #[test]
@@ -334,27 +338,31 @@ mod tests {
             record(1, NOW + 5, true),
             record(2, -1, true),
         ] {
-            assert!(contents.see(one).is_continue());
+            assert!(contents.check_record(one).is_continue());
         }
-        assert_eq!(contents.verdict(), Ok(NOW + 5));
-        let _ = contents.see(record(3, NOW, false));
-        let refused = contents.verdict().unwrap_err();
+        assert_eq!(contents.max_timestamp_or_refusal(), Ok(NOW + 5));
+        let _ = contents.check_record(record(3, NOW, false));
+        let refused = contents.max_timestamp_or_refusal().unwrap_err();
         assert_eq!(refused.code, ErrorCode::InvalidRecord);
         assert_eq!(refused.records, [(3, Cow::Borrowed(KEYLESS))]);
-        let _ = contents.see(record(4, 7, true));
-        let refused = contents.verdict().unwrap_err();
+        let _ = contents.check_record(record(4, 7, true));
+        let refused = contents.max_timestamp_or_refusal().unwrap_err();
         assert_eq!(refused.code, ErrorCode::InvalidTimestamp);
         let said = "Timestamp 7 of message with offset 4 is out of range. The timestamp should be within [999900, 1000010]";
         assert_eq!(refused.records[1], (4, Cow::Borrowed(said)));
         for index in 5..5_000 {
-            let _ = contents.see(record(index, NOW, false));
+            let _ = contents.check_record(record(index, NOW, false));
         }
         assert_eq!(
-            contents.verdict().unwrap_err().records.len(),
+            contents
+                .max_timestamp_or_refusal()
+                .unwrap_err()
+                .records
+                .len(),
             NAMED_RECORDS_MAX
         );
-        assert!(contents.see(record(7, NOW, true)).is_break());
-        let refused = contents.verdict().unwrap_err();
+        assert!(contents.check_record(record(7, NOW, true)).is_break());
+        let refused = contents.max_timestamp_or_refusal().unwrap_err();
         assert_eq!(
             (refused.code, refused.records.len()),
             (ErrorCode::InvalidRecord, 0)

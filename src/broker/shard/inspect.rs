@@ -99,14 +99,14 @@ pub(super) fn inspect(
     let mut max_timestamp = batch.max_timestamp();
     let mut seen = !rules.keys && codec.is_none();
     if own != Codec::None {
-        seen &= rules.believe(&batch)
+        seen &= rules.trusts_header(&batch)
             && settings.max_decompressed_message_bytes == DECOMPRESSED_BYTES_ANY;
     } else if rules.timestamps.is_some() && seen {
         seen = batch.record_count() <= WALKED_RECORDS_MAX;
         if seen {
             let range = batch.timestamp_range().map_err(|error| unsound(&error))?;
             max_timestamp = range.newest;
-            seen = rules.allow(range);
+            seen = rules.allows_timestamps(range);
         }
     }
     if seen {
@@ -186,12 +186,12 @@ impl Inspection {
         let batch = BatchView::produced(&self.records).map_err(|error| broken(&error))?;
         let mut scan = begin(&batch, DecompressLimits::default())?;
         let mut contents = Contents::new(self.rules.clone());
-        let progress = scan.step(|record| contents.see(record));
+        let progress = scan.step(|record| contents.check_record(record));
         self.check_records(&scan)?;
         if progress.map_err(|error| unsound(&error))? == Progress::More {
             return Ok(None);
         }
-        let max_timestamp = contents.verdict()?;
+        let max_timestamp = contents.max_timestamp_or_refusal()?;
         let Some(codec) = self.codec else {
             return Ok(Some(sound(self.records.clone(), &batch, max_timestamp)));
         };
@@ -213,7 +213,7 @@ impl Inspection {
             .map(|codec| BatchRewrite::new(batch, codec, level));
         let mut work = LongWork::default();
         loop {
-            let progress = scan.step(|record| contents.see(record));
+            let progress = scan.step(|record| contents.check_record(record));
             self.check_records(&scan)?;
             let progress = progress.map_err(|error| unsound(&error))?;
             if let Some(rewrite) = &mut rewrite {
@@ -228,7 +228,7 @@ impl Inspection {
             }
             work.yield_if_needed().await;
         }
-        let max_timestamp = contents.verdict()?;
+        let max_timestamp = contents.max_timestamp_or_refusal()?;
         match rewrite {
             Some(rewrite) => self.rewritten(rewrite, max_timestamp),
             None => Ok(sound(self.records.clone(), &batch, max_timestamp)),

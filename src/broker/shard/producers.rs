@@ -93,7 +93,7 @@ impl KnownProducers {
 
     /// Evicts the oldest producers if the producers take too much memory. One call can evict more
     /// producers than one request adds.
-    pub(super) fn bound(&self) {
+    pub(super) fn enforce_memory_limit(&self) {
         let is_over = self.ages.borrow().is_over();
         if is_over {
             self.forget_some(i64::MIN);

@@ -213,7 +213,12 @@ impl Observers {
     }
 
     /// Notifies the observers of a partition's topic that a transaction marker was appended.
-    pub(super) fn tell_of_end(&self, key: PartitionKey, end: &TransactionEnd, log_end: Offset) {
+    pub(super) fn notify_transaction_end(
+        &self,
+        key: PartitionKey,
+        end: &TransactionEnd,
+        log_end: Offset,
+    ) {
         let topic = self
             .image
             .with(|image| image.topic_by_id(key.topic).cloned());
@@ -224,7 +229,7 @@ impl Observers {
     }
 
     /// Notifies the observers of a topic that this core has gained or lost roles.
-    pub(super) fn tell(&self, topic: &str, events: &[RoleEvent]) {
+    pub(super) fn notify_role_changes(&self, topic: &str, events: &[RoleEvent]) {
         for observer in self.of(topic) {
             for event in events {
                 match *event {

@@ -351,7 +351,9 @@ impl MirrorWriter {
         self.cuts.restart_led_log(item.key, start).await?;
         // Without a batch, no commit shows that the followers have moved too.
         if let Some(deadline) = item.deadline.filter(|_| item.records.is_empty()) {
-            self.leader.agreed(item.key, false, deadline).await?;
+            self.leader
+                .await_agreement(item.key, false, deadline)
+                .await?;
         }
         Ok(start)
     }
@@ -396,7 +398,7 @@ impl MirrorWriter {
         drop(led);
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
             self.producers.entered(key, producer, now_ms);
-            self.producers.bound();
+            self.producers.enforce_memory_limit();
         }
         Ok(None)
     }

@@ -212,7 +212,7 @@ async fn end_step(
     if planted::on("cut-without-all-replicas") {
         needs_all = false;
     }
-    leader.agreed(key, needs_all, deadline).await?;
+    leader.await_agreement(key, needs_all, deadline).await?;
     let fork = match step {
         MirrorStep::Switching(first_own) => Some(fork(partitions, key, *first_own).await?),
         MirrorStep::Cutting(_) | MirrorStep::Forked(_) => None,

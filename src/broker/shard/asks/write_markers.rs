@@ -201,7 +201,8 @@ impl MarkerWriter {
         let is_observed = led.is_internal();
         drop(led);
         if is_observed {
-            self.observers.tell_of_end(key, end, offset.next());
+            self.observers
+                .notify_transaction_end(key, end, offset.next());
         }
         Ok(Ok(goal(offset.next())))
     }

@@ -155,7 +155,7 @@ impl Hosting {
         self.in_sync.note_news();
         for topic in deleted {
             let events = self.drop_topic(topic);
-            self.observers.tell(&topic.name, &events);
+            self.observers.notify_role_changes(&topic.name, &events);
         }
         let is_snapshot = delta.after.next() != delta.index;
         // The removal of a replica begins a leader epoch, and so does another lane. This comes
@@ -208,7 +208,7 @@ impl Hosting {
         for edit in delta.edits::<MirrorTopic>() {
             self.refresh(edit.key, 0..i32::MAX);
         }
-        self.marks.tend();
+        self.marks.update_due_marks();
     }
 
     /// Gives all partitions their current settings. Call it after the defaults have changed. There
@@ -234,8 +234,8 @@ impl Hosting {
         let topic = self.image.with(|image| image.topic_by_id(id).cloned());
         if let Some(topic) = topic {
             let events = self.host(&topic, partitions, &mut RecoveredPartitions::default());
-            self.observers.tell(&topic.name, &events);
-            self.marks.tend();
+            self.observers.notify_role_changes(&topic.name, &events);
+            self.marks.update_due_marks();
         }
     }
 
@@ -297,7 +297,7 @@ impl Hosting {
             self.follow_tier(&mut hosted, key);
             self.checks.check_if_needed(&mut hosted, key, place);
             if !hosted.is_being_cut() {
-                hosted.look_at_replicas(key);
+                hosted.update_high_watermark(key);
                 hosted.tell_replicas(key);
             }
             if hosted.is_led() {
@@ -477,7 +477,7 @@ impl Hosting {
         self.producers.left(key);
         self.refused.remember_uncommitted(key, &hosted.partition);
         if self.lanes.has_failed(hosted.lane_number) && hosted.partition.has_cached() {
-            self.marks.keep(key.topic);
+            self.marks.keep_for_next_start(key.topic);
         }
         self.marks.caching(key.topic, false);
         let role = hosted.role;

@@ -128,11 +128,11 @@ impl CacheMarks {
 
     fn begin(self: &Rc<Self>, data_dir: &Path) {
         self.directory.get_or_init(|| data_dir.join(DIRECTORY));
-        self.tend();
+        self.update_due_marks();
     }
 
     /// The caching state for a replica of this topic. If the topic's mark does not match
-    /// `is_wanted`, the mark becomes due. So call [`CacheMarks::tend`] afterwards.
+    /// `is_wanted`, the mark becomes due. So call [`CacheMarks::update_due_marks`] afterwards.
     pub(crate) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
         let is_marked = self.durable.borrow().contains(&topic);
         if is_marked != is_wanted {
@@ -146,12 +146,12 @@ impl CacheMarks {
     }
 
     /// Leaves the mark of a topic for the next start.
-    pub(crate) fn keep(&self, topic: TopicId) {
+    pub(crate) fn keep_for_next_start(&self, topic: TopicId) {
         self.kept.borrow_mut().insert(topic);
     }
 
     /// Writes and removes the marks that are due, in the background.
-    pub(crate) fn tend(self: &Rc<Self>) {
+    pub(crate) fn update_due_marks(self: &Rc<Self>) {
         if self.directory.get().is_none() || self.due.borrow().is_empty() || self.has_task.get() {
             return;
         }

@@ -386,10 +386,10 @@ impl LogChecks {
             return;
         }
         assert!(hosted.is_led(), "{key} was checked while it was being cut");
-        hosted.look_at_replicas(key);
+        hosted.update_high_watermark(key);
         let began = RoleEvent::BecameLeader(key, hosted.role().epoch());
         drop(hosted);
-        self.observers.tell(&topic.name, &[began]);
+        self.observers.notify_role_changes(&topic.name, &[began]);
     }
 
     /// Asks the controller to elect other replicas.

@@ -139,7 +139,7 @@ impl HostedPartition {
     }
 
     /// Recomputes the high watermark. Call this when the state of other replicas has changed.
-    pub(crate) fn look_at_replicas(&mut self, key: PartitionKey) {
+    pub(crate) fn update_high_watermark(&mut self, key: PartitionKey) {
         self.durable(key, self.partition.durable_end());
     }
 

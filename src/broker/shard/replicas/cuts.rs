@@ -292,7 +292,7 @@ impl LogCuts {
         let is_new_producer = self.hosted(job)?.partition.copied(&header, marker, now_ms);
         if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
             self.producers.entered(job.key, producer, now_ms);
-            self.producers.bound();
+            self.producers.enforce_memory_limit();
         }
         Ok(())
     }
@@ -317,14 +317,14 @@ impl LogCuts {
         hosted.life.end_truncation(assigned);
         self.image
             .with(|image| hosted.compare_with_tier(key, image));
-        hosted.look_at_replicas(key);
+        hosted.update_high_watermark(key);
         hosted.tell_replicas(key);
         let is_led = hosted.is_led();
         drop(hosted);
         // The controller may have elected this replica meanwhile.
         if is_led {
             self.observers
-                .tell(&topic.name, &[RoleEvent::BecameLeader(key, role.epoch())]);
+                .notify_role_changes(&topic.name, &[RoleEvent::BecameLeader(key, role.epoch())]);
         }
     }
 

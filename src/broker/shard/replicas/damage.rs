@@ -44,7 +44,7 @@ impl DamageReports {
     ///
     /// `lost` has the offset from which each damaged replica can't be trusted. `can_read` asks a
     /// core of another node whether it can read all records in a range.
-    pub async fn tend(
+    pub async fn report_and_recopy(
         &mut self,
         shard: &Rc<Shard>,
         lost: &BTreeMap<PartitionKey, Offset>,

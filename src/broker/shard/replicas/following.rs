@@ -306,7 +306,7 @@ impl FollowerSide {
                         follower_state(&mut hosted, &source.outbox, leader_epoch)
                 {
                     followed.leader = positions;
-                    hosted.look_at_replicas(key);
+                    hosted.update_high_watermark(key);
                     self.follow_log_start(&mut hosted, key);
                 }
                 // A request without batches means that the follower has the leader's whole log.
@@ -570,7 +570,7 @@ impl FollowerSide {
         if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
             self.producers.entered(key, producer, now_ms);
             drop(hosted);
-            self.producers.bound();
+            self.producers.enforce_memory_limit();
         }
         ReplicateOutcome::Appended
     }

@@ -77,7 +77,7 @@ impl Holes {
 /// task removes each filled hole from the file, and finally the file.
 ///
 /// Call this after the cluster has accepted this start, and before replication begins.
-pub fn cut_out(shard: &Rc<Shard>, holes: Holes) {
+pub fn recopy_holes(shard: &Rc<Shard>, holes: Holes) {
     let Holes { path, mut first } = holes;
     for (key, start) in &first {
         if let Some(mut hosted) = shard.partitions.get_mut(*key) {

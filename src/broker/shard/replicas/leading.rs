@@ -190,7 +190,7 @@ impl LeaderReplicas {
 
     /// Queues the partition again for followers that the high watermark waits for. Such a follower
     /// may have been throttled until now, and its batches must not wait for the throttle any more.
-    pub(crate) fn hurry(&self, key: PartitionKey) {
+    pub(crate) fn requeue_awaited_followers(&self, key: PartitionKey) {
         for cursor in &self.cursors {
             if cursor.is_queued && self.replicas.counts(cursor.node) {
                 cursor.outbox.push(key);
@@ -380,7 +380,7 @@ impl LeaderSide {
         }
         let ends = (log_end, high_watermark);
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
-        hosted.look_at_replicas(key);
+        hosted.update_high_watermark(key);
         if may_join || hosted.is_slack_due() {
             self.in_sync.look_at(key);
         }
@@ -533,7 +533,7 @@ impl LeaderSide {
 
     /// Waits until the whole ISR has exactly this leader's log. With `needs_all`, also waits until
     /// the replicas outside the ISR have shown that they have no record that the leader lacks.
-    pub(crate) async fn agreed(
+    pub(crate) async fn await_agreement(
         &self,
         key: PartitionKey,
         needs_all: bool,

@@ -41,7 +41,7 @@ pub(super) use cuts::LogCuts;
 pub use damage::DamageReports;
 pub use following::{FollowerReplica, FollowerSide};
 pub use holes::Holes;
-pub use holes::cut_out;
+pub use holes::recopy_holes;
 pub use leading::catch_up;
 pub use leading::{FollowingNode, NextRequest};
 pub(super) use leading::{LeaderReplicas, LeaderSide};

@@ -185,7 +185,7 @@ async fn too_many_producers(shard: Rc<Shard>) {
     for id in 1..=3 {
         abort(&shard, key, ProducerId(id)).await;
     }
-    shard.writers.producers.bound();
+    shard.writers.producers.enforce_memory_limit();
     let led = shard.partitions.led(key).unwrap();
     let known = [1, 2, 3].map(|id| led.partition.producers().knows(ProducerId(id)));
     assert_eq!(known, [false, false, true]);

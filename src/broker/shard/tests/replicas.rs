@@ -157,10 +157,13 @@ async fn older_positions(shard: Rc<Shard>) {
                 committed: None,
             },
         );
-        shard
-            .replicas
-            .leader
-            .note_follower_progress(&outbox, key, leader_epoch, Offset(0), Offset(1));
+        shard.replicas.leader.note_follower_progress(
+            &outbox,
+            key,
+            leader_epoch,
+            Offset(0),
+            Offset(1),
+        );
         shard
             .partitions
             .get(key)

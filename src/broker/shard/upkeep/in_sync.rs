@@ -241,7 +241,7 @@ impl InSyncKeeper {
     fn change_wanted(&self, key: PartitionKey, at: Instant, waits: Waits) -> Option<InSyncChange> {
         let mut led = self.partitions.led_mut(key)?;
         // A wait for a follower outside the ISR may have ended at the last look.
-        led.look_at_replicas(key);
+        led.update_high_watermark(key);
         led.tell_positions(key);
         let ends = (led.partition.log_end(), led.partition.high_watermark());
         let leader_epoch = led.partition.leader_epoch();
@@ -293,7 +293,7 @@ impl InSyncKeeper {
                 }
                 return None;
             };
-            replicas.hurry(key);
+            replicas.requeue_awaited_followers(key);
             let in_sync = wanted
                 .into_iter()
                 .map(|(node, broker_epoch)| (node, broker_epoch.or(registered(node)).unwrap_or(0)));
