@@ -119,7 +119,7 @@ fn filter(level: &str) -> Result<EnvFilter, LogError> {
     check_level(level)
         .map_err(|error| error.to_string())
         .and_then(|()| {
-            let parsed = EnvFilter::builder().parse(without_aliases(level));
+            let parsed = EnvFilter::builder().parse(level.replace(' ', ""));
             parsed.map_err(|error| error.to_string())
         })
         .map_err(|reason| LogError::LogLevel {
@@ -128,44 +128,10 @@ fn filter(level: &str) -> Result<EnvFilter, LogError> {
         })
 }
 
-/// The names that a filter may still use, each with a part that it stands for.
-const ALIASES: [(&str, &str); 10] = [
-    ("streambus_ops", "streambus_telemetry"),
-    ("streambus_ops", "streambus_http"),
-    ("streambus::config", "streambus_broker_config"),
-    ("streambus::control", "streambus_broker_control"),
-    ("streambus::coordinators", "streambus_broker_coordinators"),
-    ("streambus::kafka", "streambus_broker_kafka"),
-    ("streambus::kafka::api", "streambus_broker_handlers"),
-    ("streambus::peers", "streambus_broker_peers"),
-    ("streambus::replication", "streambus_broker_replication"),
-    ("streambus::shard", "streambus_broker_shard"),
-];
-
-/// Adds the parts that the aliases in a filter stand for.
-fn without_aliases(level: &str) -> String {
-    let level = level.replace(' ', "");
-    let mut items = Vec::new();
-    // Two paths may stand for one part. Its last item wins, so the longer path goes last.
-    let mut given: Vec<_> = level.split(',').collect();
-    given.sort_by_key(|item| item.find('=').unwrap_or(item.len()));
-    for item in given {
-        let (path, level) = item.split_at(item.find('=').unwrap_or(item.len()));
-        items.push(item.to_owned());
-        for (alias, part) in ALIASES {
-            // The path names the alias, a module inside it, or a module around it.
-            let is_around = path.contains("::") && alias.starts_with(path);
-            let inside = path.strip_prefix(alias).or(is_around.then_some(""));
-            items.extend(inside.map(|inside| format!("{part}{inside}{level}")));
-        }
-    }
-    items.join(",")
-}
-
 /// The levels of a filter, from the least to the most detailed.
 const LEVELS: [&str; 6] = ["off", "error", "warn", "info", "debug", "trace"];
 /// The parts of the program that log. A filter may name one of them, or a module inside.
-const PARTS: [&str; 25] = [
+const PARTS: [&str; 24] = [
     "streambus",
     "streambus_api",
     "streambus_audit",
@@ -189,7 +155,6 @@ const PARTS: [&str; 25] = [
     "streambus_proto",
     "streambus_telemetry",
     "streambus_http",
-    "streambus_ops",
     "streambus_tests",
 ];
 
@@ -469,7 +434,7 @@ mod tests {
             ("WARN", None),
             ("off", None),
             ("info,streambus_storage=debug", None),
-            ("warn, streambus::kafka=trace", None),
+            ("warn, streambus_broker_kafka::connection=trace", None),
             ("streambus_storage", None),
             ("inof", neither("inof")),
             ("info,streambus_strage=debug", no_part("streambus_strage")),
@@ -500,36 +465,5 @@ mod tests {
             "{error}"
         );
         assert!(!error.contains('\n'));
-    }
-
-    #[test]
-    fn an_alias_names_the_parts_that_have_its_modules() {
-        for (given, items) in [
-            (
-                "warn, streambus_ops=debug",
-                "warn streambus_telemetry=debug streambus_http=debug",
-            ),
-            (
-                "streambus::shard::tiers=trace",
-                "streambus_broker_shard::tiers=trace",
-            ),
-            (
-                "streambus::kafka=off",
-                "streambus_broker_kafka=off streambus_broker_handlers=off",
-            ),
-            (
-                "streambus::kafka::api=off,streambus::kafka=debug",
-                "streambus_broker_kafka=debug streambus_broker_handlers=off",
-            ),
-            (
-                "streambus::kafka::api::acls=info",
-                "streambus_broker_handlers::acls=info",
-            ),
-        ] {
-            let filter = filter(given).unwrap().to_string();
-            for item in items.split(' ') {
-                assert!(filter.split(',').any(|have| have == item), "{filter}");
-            }
-        }
     }
 }
