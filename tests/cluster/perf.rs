@@ -385,5 +385,5 @@ fn share_groups_accept_each_record_once_and_are_deleted() {
             "{run}"
         );
     }
-    assert_eq!(client(broker.core).list_groups().unwrap(), []);
+    assert_eq!(client(broker.core).gather_groups().unwrap().whole().unwrap(), []);
 }

@@ -106,7 +106,7 @@ async fn write_and_read(
     }
     consumer.commit(&offsets).await?;
     consumer.leave().await?;
-    let groups = client.list_groups().await?.len();
+    let groups = client.gather_groups().await?.whole()?.len();
     Ok(format!("{equal} of {count} are equal; groups: {groups}"))
 }
 

@@ -187,7 +187,7 @@ pub(crate) fn add_quotas(client: &mut Client, saved: &[SavedQuota]) -> Result<us
             .iter()
             .map(|(key, value)| (&**key, Some(*value)))
             .collect();
-        match client.retrying(|client| client.alter_client_quotas(&quota.entity, &changes)) {
+        match client.retrying(|client| client.alter_client_quotas(&quota.entity, &changes, false)) {
             Ok(()) => count += 1,
             Err(error) if is_final(&error) => refused = refused.or(Some(error)),
             Err(error) => return Err(error),

@@ -73,7 +73,7 @@ pub(crate) fn is_built_in(set: &ConfigSet, name: &str) -> bool {
 
 /// The groups that may have settings. Such a group need not exist.
 pub(crate) fn configured_groups(client: &mut Client) -> Result<Vec<String>, ClientError> {
-    match client.configured_groups() {
+    match client.configured(ConfigOwner::Group) {
         // Kafka before 4.1 cannot list them.
         Err(ClientError::Unsupported(_) | ClientError::Encode(_)) => Ok(Vec::new()),
         groups => groups,

@@ -102,7 +102,7 @@ pub fn set(
             return Err(wrong.because(format!("{key}={value} is refused: it must be above 0")));
         }
     }
-    Ok(client.update_client_quotas(entity, changes, dry_run)?)
+    Ok(client.alter_client_quotas(entity, changes, dry_run)?)
 }
 
 /// Removes all quotas of an entity that has some.

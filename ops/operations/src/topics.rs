@@ -100,7 +100,7 @@ impl TopicEdit {
             client.alter_configs(&topic, &self.settings, validate_only)?;
         }
         if let Some(count) = self.partitions {
-            client.grow_topic(name, count, &[], validate_only)?;
+            client.create_partitions(name, count, &[], validate_only)?;
         }
         Ok(())
     }

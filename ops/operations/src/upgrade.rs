@@ -120,7 +120,7 @@ fn find_dormant(client: &mut Client, nodes: &[Node], found: &mut Vec<String>) ->
 }
 
 fn dormant_in_groups(client: &mut Client, suffix: &str) -> Result<Vec<String>> {
-    let groups = client.configured_groups()?;
+    let groups = client.configured(ConfigOwner::Group)?;
     let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
     let sets = client
         .gather_configs(ConfigOwner::Group, &groups, None)?

@@ -43,7 +43,7 @@ pub use streambus_auth as auth;
 /// The ids, records, error codes and messages that this API names.
 pub use streambus_proto as proto;
 
-/// The guide's example is compiled with the tests.
+/// The examples of the guides are compiled with the tests.
 #[cfg(all(doctest, feature = "tokio"))]
 #[doc = include_str!("../README.md")]
 struct Guide;
@@ -51,3 +51,7 @@ struct Guide;
 #[cfg(all(doctest, feature = "tokio"))]
 #[doc = include_str!("../applications.md")]
 struct ApplicationGuide;
+
+#[cfg(all(doctest, feature = "tokio"))]
+#[doc = include_str!("../../../README.md")]
+struct ProjectGuide;

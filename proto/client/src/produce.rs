@@ -1,7 +1,5 @@
 //! A Produce request of several batches, and what its answer says of each.
 
-use std::collections::BTreeMap;
-
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
@@ -11,7 +9,7 @@ use streambus_proto::wire::{DecodeError, Records};
 
 use crate::error::Refusal;
 use crate::partition::TopicPartition;
-use crate::producer::{BatchId, BatchResult, ReadyBatch};
+use crate::producer::{BatchId, BatchResult};
 use crate::request::Reply;
 
 /// Who must have a batch before the broker answers.
@@ -80,22 +78,6 @@ pub(crate) fn identity_request() -> InitProducerIdRequest<'static> {
         transaction_timeout_ms: i32::MAX,
         ..Default::default()
     }
-}
-
-/// Divides batches for one broker into requests: each has at most one batch of a partition. Batches
-/// of a partition keep their order.
-pub fn in_requests(sends: Vec<ReadyBatch>) -> Vec<Vec<ReadyBatch>> {
-    let mut requests: Vec<Vec<ReadyBatch>> = Vec::new();
-    let mut places: BTreeMap<TopicPartition, usize> = BTreeMap::new();
-    for send in sends {
-        let place = places.entry(send.partition.clone()).or_default();
-        if *place == requests.len() {
-            requests.push(Vec::new());
-        }
-        requests[*place].push(send);
-        *place += 1;
-    }
-    requests
 }
 
 /// What came of one batch of a request.

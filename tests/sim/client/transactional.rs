@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use streambus_client::member::GroupMetadata;
 use streambus_client::partition::TopicPartition;
-use streambus_client::produce::{Acks, in_requests, produce_request, results_of};
+use streambus_client::produce::{Acks, produce_request, results_of};
 use streambus_client::producer::{
     BatchId, BatchResult, Delivery, DeliveryError, Producer, ProducerConfig, ReadyBatch,
 };
@@ -343,4 +343,20 @@ async fn ask<R: CoordinatorRequest>(
     let last = version.last_of::<R>();
     let reply = client.call_coordinator(to, request, last).await?;
     Ok(R::read_answer(&reply.read()?))
+}
+
+/// Divides batches for one broker into requests: each has at most one batch of a partition. Batches
+/// of a partition keep their order.
+fn in_requests(sends: Vec<ReadyBatch>) -> Vec<Vec<ReadyBatch>> {
+    let mut requests: Vec<Vec<ReadyBatch>> = Vec::new();
+    let mut places: BTreeMap<TopicPartition, usize> = BTreeMap::new();
+    for send in sends {
+        let place = places.entry(send.partition.clone()).or_default();
+        if *place == requests.len() {
+            requests.push(Vec::new());
+        }
+        requests[*place].push(send);
+        *place += 1;
+    }
+    requests
 }

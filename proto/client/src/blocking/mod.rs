@@ -213,7 +213,7 @@ impl Client {
         wait fn delete_topics(names: &[&str]) -> Result<Vec<Outcome>, ClientError>;
         wait fn list_topics() -> Result<Vec<Topic>, ClientError>;
         wait fn create_partitions(
-            topic: &str, count: i32, assignments: &[Vec<BrokerId>]
+            topic: &str, count: i32, assignments: &[Vec<BrokerId>], validate_only: bool
         ) -> Result<(), ClientError>;
         wait fn describe_cluster() -> Result<ClusterDescription, ClientError>;
         wait fn delete_records(
@@ -236,10 +236,8 @@ impl Client {
             broker: BrokerId, topic: &str, partitions: &[i32]
         ) -> Result<Vec<LogDir>, ClientError>;
         wait fn feature(broker: BrokerId, name: &str) -> Result<Option<Feature>, ClientError>;
-        wait fn finalize_feature(name: &str, version: i16) -> Result<(), ClientError>;
         wait fn add_voter(broker: BrokerId) -> Result<(), ClientError>;
         wait fn remove_voter(broker: BrokerId) -> Result<(), ClientError>;
-        wait fn list_groups() -> Result<Vec<ListedGroup>, ClientError>;
         wait fn describe_group(group: &str) -> Result<GroupDescription, ClientError>;
         wait fn delete_group(group: &str) -> Result<(), ClientError>;
         wait fn committed_offsets(
@@ -269,9 +267,6 @@ impl Client {
         wait fn unregister_broker(broker: BrokerId) -> Result<(), ClientError>;
         wait fn abandon_broker(broker: BrokerId) -> Result<(), ClientError>;
         wait fn count_last_copies(broker: BrokerId) -> Result<usize, ClientError>;
-        wait fn list_transactions(
-            filter: &TransactionFilter
-        ) -> Result<Vec<ListedTransaction>, ClientError>;
         wait fn describe_transaction(id: &str) -> Result<TransactionDescription, ClientError>;
         wait fn open_transactions(
             partitions: &[TopicPartition]
@@ -286,9 +281,6 @@ impl Client {
         wait fn delete_credentials(user: &str, hashes: &[Hash]) -> Result<(), ClientError>;
         wait fn client_quotas() -> Result<BTreeMap<QuotaEntity, QuotaValues>, ClientError>;
         wait fn alter_client_quotas(
-            entity: &QuotaEntity, changes: &[(&str, Option<f64>)]
-        ) -> Result<(), ClientError>;
-        wait fn update_client_quotas(
             entity: &QuotaEntity, changes: &[(&str, Option<f64>)], validate_only: bool
         ) -> Result<(), ClientError>;
         wait fn tenant_use(tenant: &str) -> Result<TenantUse, ClientError>;
@@ -313,9 +305,6 @@ impl Client {
         wait fn mirror_position(partition: &TopicPartition) -> Result<MirrorPosition, ClientError>;
         wait fn abort_in_partition(open: &OpenTransaction) -> Result<(), ClientError>;
         wait fn gather_groups() -> Result<Gathered<Vec<ListedGroup>>, ClientError>;
-        wait fn group_commits(
-            group: &str, require_stable: bool
-        ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError>;
         wait fn group_positions(
             group: &str, require_stable: bool
         ) -> Result<GroupPositions, ClientError>;
@@ -378,7 +367,6 @@ impl Client {
             owner: ConfigOwner, names: &[&str], keys: Option<&[&str]>
         ) -> Result<Gathered<BTreeMap<String, ConfigSet>>, ClientError>;
         wait fn inherited_configs(topic: &str) -> Result<BTreeMap<String, String>, ClientError>;
-        wait fn configured_groups() -> Result<Vec<String>, ClientError>;
         wait fn configured(owner: ConfigOwner) -> Result<Vec<String>, ClientError>;
         wait fn alter_configs_of(
             owner: ConfigOwner, name: &str, changes: &[ConfigChange], validate_only: bool
@@ -390,9 +378,6 @@ impl Client {
         wait fn describe_topics(
             names: &[&str]
         ) -> Result<BTreeMap<String, Result<Topic, Refusal>>, ClientError>;
-        wait fn grow_topic(
-            topic: &str, count: i32, assignments: &[Vec<BrokerId>], validate_only: bool
-        ) -> Result<(), ClientError>;
         wait fn update_feature(
             name: &str, version: i16, validate_only: bool
         ) -> Result<(), ClientError>;

@@ -261,24 +261,11 @@ impl AsyncClient {
     }
 
     /// Raises the number of a topic's partitions to `count`. `assignments` says who holds each of
-    /// the new ones; empty leaves it to the broker.
+    /// the new ones; empty leaves it to the broker. `validate_only` only checks the request.
     ///
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn create_partitions(
-        &mut self,
-        topic: &str,
-        count: i32,
-        assignments: &[Vec<BrokerId>],
-    ) -> Result<(), ClientError> {
-        self.grow_topic(topic, count, assignments, false).await
-    }
-
-    /// As [`AsyncClient::create_partitions`]; with `validate_only` only says whether it would.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`].
-    pub async fn grow_topic(
         &mut self,
         topic: &str,
         count: i32,

@@ -177,18 +177,10 @@ impl AsyncClient {
         Ok(values)
     }
 
-    /// The groups that may have settings.
-    ///
-    /// # Errors
-    /// [`ClientError::Unsupported`] or [`ClientError::Encode`] from Kafka before 4.1.
-    pub async fn configured_groups(&mut self) -> Result<Vec<String>, ClientError> {
-        self.configured(ConfigOwner::Group).await
-    }
-
     /// The names of all owners of one kind.
     ///
     /// # Errors
-    /// As [`AsyncClient::configured_groups`].
+    /// [`ClientError::Unsupported`] or [`ClientError::Encode`] from Kafka before 4.1.
     pub async fn configured(&mut self, owner: ConfigOwner) -> Result<Vec<String>, ClientError> {
         let request = ListConfigResourcesRequest {
             resource_types: vec![owner.resource_type()].into(),

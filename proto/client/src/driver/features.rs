@@ -70,15 +70,7 @@ impl AsyncClient {
         }))
     }
 
-    /// Raises the version of a feature that the cluster uses.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`] with the reason.
-    pub async fn finalize_feature(&mut self, name: &str, version: i16) -> Result<(), ClientError> {
-        self.update_feature(name, version, false).await
-    }
-
-    /// As [`AsyncClient::finalize_feature`]; with `validate_only` only says whether it would.
+    /// Raises the version of a feature that the cluster uses. `validate_only` only checks that.
     ///
     /// # Errors
     /// [`ClientError::Refused`] with the reason.

@@ -92,14 +92,6 @@ pub struct CommittedOffset {
 type CommitEntry<'a> = (&'a TopicPartition, &'a CommittedOffset, Option<LeaderEpoch>);
 
 impl AsyncClient {
-    /// The groups of all brokers, by id.
-    ///
-    /// # Errors
-    /// [`ClientError`] if any coordinator is away: its groups would be missing.
-    pub async fn list_groups(&mut self) -> Result<Vec<ListedGroup>, ClientError> {
-        self.gather_groups().await?.or_cause()
-    }
-
     /// The groups of the coordinators that answer within the client's patience, by id.
     ///
     /// # Errors
@@ -306,30 +298,14 @@ impl AsyncClient {
         &mut self,
         group: &str,
     ) -> Result<BTreeMap<TopicPartition, Offset>, ClientError> {
-        let commits = self.group_commits(group, false).await?.into_iter();
-        Ok(commits
-            .map(|(partition, one)| (partition, one.offset))
+        let positions = self.group_positions(group, false).await?.into_iter();
+        Ok(positions
+            .map(|(partition, position)| (partition, position.commit.offset))
             .collect())
     }
 
-    /// As [`AsyncClient::committed_offsets`], with each offset's metadata. With `require_stable` it
-    /// waits for transactions that commit offsets.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`].
-    pub async fn group_commits(
-        &mut self,
-        group: &str,
-        require_stable: bool,
-    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, ClientError> {
-        let commits = self.group_positions(group, require_stable).await?;
-        let commits = commits.into_iter();
-        Ok(commits
-            .map(|(partition, one)| (partition, one.commit))
-            .collect())
-    }
-
-    /// As [`AsyncClient::group_commits`], with the leader epochs.
+    /// As [`AsyncClient::committed_offsets`], with each offset's metadata and leader epoch. With
+    /// `require_stable`, the call waits for transactions that commit offsets.
     ///
     /// # Errors
     /// [`ClientError::Refused`].

@@ -80,23 +80,12 @@ impl AsyncClient {
         Ok(entries.collect())
     }
 
-    /// Sets client quotas of an entity, and removes those without a value.
+    /// Sets client quotas of an entity, and removes those without a value. `validate_only` only
+    /// checks the changes.
     ///
     /// # Errors
     /// [`ClientError::Refused`].
     pub async fn alter_client_quotas(
-        &mut self,
-        entity: &QuotaEntity,
-        changes: &[(&str, Option<f64>)],
-    ) -> Result<(), ClientError> {
-        self.update_client_quotas(entity, changes, false).await
-    }
-
-    /// As [`AsyncClient::alter_client_quotas`]; with `validate_only` only says whether it would.
-    ///
-    /// # Errors
-    /// [`ClientError::Refused`].
-    pub async fn update_client_quotas(
         &mut self,
         entity: &QuotaEntity,
         changes: &[(&str, Option<f64>)],

@@ -93,18 +93,6 @@ pub struct OpenTransaction {
 }
 
 impl AsyncClient {
-    /// The transactions of all brokers, by id.
-    ///
-    /// # Errors
-    /// [`ClientError`] if any coordinator is away, because its transactions would be missing.
-    /// The code is `INVALID_REQUEST` if the filter names a state that brokers do not know.
-    pub async fn list_transactions(
-        &mut self,
-        filter: &TransactionFilter,
-    ) -> Result<Vec<ListedTransaction>, ClientError> {
-        self.gather_transactions(filter).await?.or_cause()
-    }
-
     /// The transactions of the coordinators that answer within the client's patience, by id.
     ///
     /// # Errors

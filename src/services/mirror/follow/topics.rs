@@ -363,7 +363,7 @@ fn grow(local: &mut Client, source: &Topic) -> Result<(), ClientError> {
     above_quotas(
         local,
         (tenant_of(&source.name), &[Quota::Partitions]),
-        |local| local.create_partitions(&source.name, count(source), &[]),
+        |local| local.create_partitions(&source.name, count(source), &[], false),
     )
 }
 

@@ -207,12 +207,12 @@ fn groups_without_a_coordinator_are_a_gap() {
     client.set_patience(Duration::ZERO);
     let (groups, gaps) = client.gather_groups().unwrap().partial();
     assert_eq!((groups.len(), missing(&gaps)), (1, vec![1]));
-    let code = client.list_groups().unwrap_err().code();
+    let code = client.gather_groups().unwrap().whole().unwrap_err().code();
     assert_eq!(code, Some(ErrorCode::CoordinatorNotAvailable));
 }
 
 #[test]
 fn a_coordinator_that_changes_during_a_listing_is_asked_again() {
     let mut client = coordinator(|listings| (1, listings.min(1)));
-    assert_eq!(client.list_groups().unwrap().len(), 2);
+    assert_eq!(client.gather_groups().unwrap().whole().unwrap().len(), 2);
 }

@@ -1,7 +1,0 @@
-mod blocking;
-mod client;
-#[cfg(feature = "tokio")] mod client_tokio;
-mod driver;
-mod exports;
-mod messages;
-mod proto;
