@@ -239,7 +239,9 @@ impl Recovery<'_> {
         let name = self.request.name_of(stored);
         match step {
             RecoveryStep::Create(creation) => client.alter_mirror(name, creation, false)?,
-            RecoveryStep::Grow => client.create_partitions(name, stored.facts.partitions, &[], false)?,
+            RecoveryStep::Grow => {
+                client.create_partitions(name, stored.facts.partitions, &[], false)?;
+            }
             RecoveryStep::Fill => {}
             RecoveryStep::Settle | RecoveryStep::Report => {
                 return Ok(client.settle_mirror(name)?.forks);

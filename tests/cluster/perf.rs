@@ -385,5 +385,12 @@ fn share_groups_accept_each_record_once_and_are_deleted() {
             "{run}"
         );
     }
-    assert_eq!(client(broker.core).gather_groups().unwrap().whole().unwrap(), []);
+    assert_eq!(
+        client(broker.core)
+            .gather_groups()
+            .unwrap()
+            .whole()
+            .unwrap(),
+        []
+    );
 }

@@ -270,7 +270,13 @@ fn a_query_is_created_paused_resumed_and_deleted() {
 
     words(&broker, "query pause q");
     await_why(&broker, "User:ANONYMOUS paused it");
-    let group = client(broker.core).gather_groups().unwrap().whole().unwrap().remove(0).id;
+    let group = client(broker.core)
+        .gather_groups()
+        .unwrap()
+        .whole()
+        .unwrap()
+        .remove(0)
+        .id;
     // The position in the changelog counts, also if the group has lost its offsets.
     eventually("the worker leaves", || {
         client(broker.core).delete_group(&group).is_ok()
@@ -443,7 +449,9 @@ fn a_query_says_what_became_of_its_source() {
     create(&broker, DOUBLED, &[]);
     produce(&broker, [row(2)]);
     await_rows(&broker, "out", &json!([{"k": "a", "d": 4}]));
-    client(broker.core).create_partitions("t", 2, &[], false).unwrap();
+    client(broker.core)
+        .create_partitions("t", 2, &[], false)
+        .unwrap();
     let line = row(3).to_string();
     good(
         broker.core,

@@ -44,7 +44,9 @@ fn check_gaps(client: &mut Client) {
     );
     assert!(
         client
-            .gather_transactions(&TransactionFilter::default()).unwrap().whole()
+            .gather_transactions(&TransactionFilter::default())
+            .unwrap()
+            .whole()
             .unwrap_err()
             .may_pass()
     );
@@ -84,12 +86,28 @@ fn lists_name_what_an_absent_node_has_and_a_backup_waits_for_it() {
         folder.path().display()
     ));
     let backup = backup.stdout(Stdio::piped()).spawn().unwrap();
-    assert!(client.gather_groups().unwrap().whole().unwrap_err().may_pass());
+    assert!(
+        client
+            .gather_groups()
+            .unwrap()
+            .whole()
+            .unwrap_err()
+            .may_pass()
+    );
     bed.start_node(2);
     let said = String::from_utf8(backup.wait_with_output().unwrap().stdout).unwrap();
     assert!(
         said.contains(&format!("4 records, {} groups", 2 * GROUPS)),
         "{said}"
     );
-    assert_eq!(tenant.client().gather_groups().unwrap().whole().unwrap().len(), GROUPS);
+    assert_eq!(
+        tenant
+            .client()
+            .gather_groups()
+            .unwrap()
+            .whole()
+            .unwrap()
+            .len(),
+        GROUPS
+    );
 }

@@ -61,7 +61,9 @@ fn a_query_remembers_its_names_and_pauses_at_a_second_spelling() {
 fn a_query_pauses_if_its_partitions_have_two_spellings() {
     let site = Site::new(PROGRAM);
     let broker = prepared(&site, "");
-    client(broker.core).create_partitions("t", 2, &[], false).unwrap();
+    client(broker.core)
+        .create_partitions("t", 2, &[], false)
+        .unwrap();
     create(&broker, "INSERT INTO out SELECT b AS bid FROM t", &[]);
     let produce_to = |partition, value: &str| {
         let arguments = ["topic", "produce", "t", "--partition", partition];

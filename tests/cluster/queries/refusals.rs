@@ -131,7 +131,13 @@ fn no_row_follows_a_pause_also_if_its_worker_was_frozen() {
     words(&broker, "query pause q");
     produce(&broker, [record(3)]);
     let mut client = client(broker.core);
-    let group = client.gather_groups().unwrap().whole().unwrap().remove(0).id;
+    let group = client
+        .gather_groups()
+        .unwrap()
+        .whole()
+        .unwrap()
+        .remove(0)
+        .id;
     assert_eq!(client.describe_group(&group).unwrap().members, []);
     assert_eq!(committed(&mut client, "out").len(), 1);
     words(&broker, "query resume q");

@@ -43,7 +43,10 @@ fn commit(client: &mut Client, group: &str, topic: &str, offset: i64) {
 fn groups(client: &mut Client) -> Vec<String> {
     let mut all = None;
     eventually("the groups are loaded", || {
-        all = client.gather_groups().ok().and_then(|groups| groups.whole().ok());
+        all = client
+            .gather_groups()
+            .ok()
+            .and_then(|groups| groups.whole().ok());
         all.is_some()
     });
     let mut ids: Vec<_> = all.into_iter().flatten().map(|it| it.id).collect();

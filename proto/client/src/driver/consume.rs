@@ -115,13 +115,19 @@ impl AsyncConsumer<'_> {
     }
 
     /// Adds a partition, or moves to another place in one it has.
-    #[allow(clippy::needless_pass_by_value, reason = "the guide shows this signature")]
+    #[allow(
+        clippy::needless_pass_by_value,
+        reason = "the guide shows this signature"
+    )]
     pub fn assign(&mut self, partition: TopicPartition, start: Start) {
         self.place(&partition, Err(start));
     }
 
     /// As [`AsyncConsumer::assign`], for a position with its leader epoch.
-    #[allow(clippy::needless_pass_by_value, reason = "the guide shows this signature")]
+    #[allow(
+        clippy::needless_pass_by_value,
+        reason = "the guide shows this signature"
+    )]
     pub fn assign_at(&mut self, partition: TopicPartition, bookmark: Bookmark) {
         self.place(&partition, Ok(bookmark));
     }

@@ -52,7 +52,10 @@ pub(super) fn furnish(client: &mut Client, known: &str) {
 fn transactions(client: &mut Client) -> Vec<String> {
     let mut all = None;
     eventually("the transactions are loaded", || {
-        all = client.gather_transactions(&TransactionFilter::default()).ok().and_then(|found| found.whole().ok());
+        all = client
+            .gather_transactions(&TransactionFilter::default())
+            .ok()
+            .and_then(|found| found.whole().ok());
         all.is_some()
     });
     let mut ids: Vec<_> = all.into_iter().flatten().map(|it| it.id).collect();
