@@ -1,8 +1,10 @@
-//! The controller: one task that decides every change of the metadata.
+//! The queue of commands, and the controller of a standalone node.
 //!
-//! It decides all waiting commands, writes the deltas with one sync, and sends them to every core.
-//! Only then it responds. So when a client learns that a topic exists, every core knows the topic.
-//! Commands that arrive meanwhile wait for the next round.
+//! In each round, the controller decides all waiting commands, writes the deltas with one sync, and
+//! sends them to every core. Only then does it respond. So when a client learns that a topic
+//! exists, every core knows the topic. Commands that arrive meanwhile wait for the next round.
+//!
+//! In a cluster, [`crate::quorum`] takes the commands from the same kind of queue.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -25,18 +27,18 @@ use streambus_telemetry::Health;
 use super::MetadataScrub;
 use super::log::{LogError, MetadataLog, Room};
 
-/// How many commands can wait. Each belongs to a waiting client, and all of them wait for one disk.
-/// Further commands are refused.
+/// The most commands that can wait. Each belongs to a waiting client, and all of them wait for one
+/// disk. Further commands are refused.
 const WAITING_MAX: usize = 4_096;
 
-fn too_many() -> Refusal {
+fn queue_full() -> Refusal {
     let message = format!("{WAITING_MAX} changes of the metadata are already waiting; try again");
     Refusal::new(ErrorCode::RequestTimedOut, message)
 }
 
 /// Sends commands to the controller.
 pub trait Submit {
-    /// Has a command decided. Returns once every core has absorbed the delta.
+    /// Submits a command. Returns its refusal, or its delta once every core has absorbed that.
     fn submit(&self, command: Command) -> impl Future<Output = Decision>;
 }
 
@@ -46,27 +48,27 @@ pub trait Publish {
     fn publish(&self, deltas: &[Arc<Delta>]) -> impl Future<Output = ()>;
 }
 
-/// A command with its client's answer.
+/// A queued command, with the slot in which its sender waits for the answer.
 pub(super) struct Submission {
     pub(super) command: Command,
     /// The settings of the node that received the command.
     pub(super) file: NodeFile,
     pub(super) answer: Rc<Slot<Decision>>,
-    since: Instant,
+    queued_at: Instant,
 }
 
-/// The queue of commands. They wait in it until they are decided or passed on.
+/// The queue in which commands wait until they are decided or forwarded.
 #[derive(Default)]
 pub struct Controller {
     waiting: RefCell<VecDeque<Submission>>,
-    came: Notify,
+    work_arrived: Notify,
     /// Set when the controller has stopped: the refusal of every command from then on.
     stopped: RefCell<Option<Refusal>>,
     is_closed: Cell<bool>,
 }
 
 impl Controller {
-    /// Decides a command that arrived at a node with these settings.
+    /// Queues a command and waits for the decision. `file` has the settings of the receiving node.
     ///
     /// # Errors
     /// The refusal to send to the client.
@@ -87,35 +89,35 @@ impl Controller {
         }
         let mut waiting = self.waiting.borrow_mut();
         if waiting.len() >= WAITING_MAX {
-            return Err(too_many());
+            return Err(queue_full());
         }
         let answer = Rc::new(Slot::new());
         waiting.push_back(Submission {
             command,
             file,
             answer: Rc::clone(&answer),
-            since: now(),
+            queued_at: now(),
         });
-        self.came.notify_one();
+        self.work_arrived.notify_one();
         Ok(answer)
     }
 
-    /// Resolves when a command has come, or [`Controller::wake`] was called.
-    pub(super) fn came(&self) -> Notified<'_> {
-        self.came.notified()
+    /// Resolves when a command is queued, or [`Controller::wake`] is called.
+    pub(super) fn work_arrived(&self) -> Notified<'_> {
+        self.work_arrived.notified()
     }
 
     /// Wakes the task that decides commands.
     pub(super) fn wake(&self) {
-        self.came.notify_one();
+        self.work_arrived.notify_one();
     }
 
-    /// Takes the first command.
-    pub(super) fn next(&self) -> Option<Submission> {
+    /// Takes the first command off the queue.
+    pub(super) fn take_next(&self) -> Option<Submission> {
         self.waiting.borrow_mut().pop_front()
     }
 
-    /// Returns a command that could not be decided yet.
+    /// Puts a command that could not be decided yet back at the front of the queue.
     pub(super) fn put_back(&self, next: Submission) {
         self.waiting.borrow_mut().push_front(next);
     }
@@ -123,9 +125,9 @@ impl Controller {
     /// Refuses commands that have waited for `limit`.
     pub(super) fn expire(&self, limit: Duration, why: impl Fn() -> String) {
         let mut waiting = self.waiting.borrow_mut();
-        // Commands that were put back are at the front, so not all old ones are.
+        // Commands that were put back break the order by age, so the whole queue is checked.
         waiting.retain(|one| {
-            let is_over = one.since.elapsed() >= limit;
+            let is_over = one.queued_at.elapsed() >= limit;
             if is_over {
                 let refusal = Refusal::new(ErrorCode::NotController, why());
                 one.answer.fill(Err(refusal));
@@ -134,22 +136,22 @@ impl Controller {
         });
     }
 
-    /// Passes all commands on in order, to the controller of a cluster. Never returns.
-    pub async fn pass_on(&self, to: impl Submit + 'static) {
-        // Each command that is under way has a reference.
+    /// Forwards all commands in order to the controller of a cluster. Never returns.
+    pub async fn forward_commands(&self, to: impl Submit + 'static) {
+        // Each command in flight holds a clone, so the reference count bounds their number.
         let to = Rc::new(to);
         loop {
-            let came = self.came.notified();
-            while let Some(next) = self.next() {
+            let work_arrived = self.work_arrived.notified();
+            while let Some(next) = self.take_next() {
                 if Rc::strong_count(&to) > WAITING_MAX {
-                    next.answer.fill(Err(too_many()));
+                    next.answer.fill(Err(queue_full()));
                     continue;
                 }
                 let to = Rc::clone(&to);
                 spawn_begun(async move { next.answer.fill(to.submit(next.command).await) })
                     .detach();
             }
-            came.await;
+            work_arrived.await;
         }
     }
 
@@ -173,21 +175,26 @@ impl Controller {
         &self,
         mut image: Image,
         mut log: MetadataLog,
-        (mut scrub, health): (MetadataScrub, &Health),
+        mut scrub: MetadataScrub,
+        health: &Health,
         publisher: &impl Publish,
     ) -> Result<(), LogError> {
         while !self.is_closed() {
-            let came = self.came.notified();
-            let done = match scrub.left() {
+            let work_arrived = self.work_arrived.notified();
+            let done = match scrub.time_until_due() {
                 Some(Duration::ZERO) => log.scrub(&mut scrub, &image).await,
                 _ if !self.waiting.borrow().is_empty() => {
                     health.note_metadata_write();
-                    let done = self.round(&mut image, &mut log, publisher).await;
+                    let done = self.run_round(&mut image, &mut log, publisher).await;
                     health.note_metadata_write();
                     done
                 }
                 left => {
-                    either(came, sleep(left.unwrap_or(Duration::from_hours(24)))).await;
+                    either(
+                        work_arrived,
+                        sleep(left.unwrap_or(Duration::from_hours(24))),
+                    )
+                    .await;
                     continue;
                 }
             };
@@ -200,8 +207,8 @@ impl Controller {
         Ok(())
     }
 
-    /// Decides as many commands as fit into one write of the log.
-    pub(super) async fn round(
+    /// Decides as many commands as fit into one write of the log, commits them, and answers them.
+    pub(super) async fn run_round(
         &self,
         image: &mut Image,
         log: &mut MetadataLog,
@@ -209,6 +216,7 @@ impl Controller {
     ) -> Result<(), LogError> {
         let decided = self.decide(image, log).await;
         if decided.is_empty() {
+            // Not even the first command fits into the log file.
             return self.make_room(image, log).await;
         }
         let deltas: Vec<Arc<Delta>> = decided
@@ -238,7 +246,7 @@ impl Controller {
         let mut decided = Vec::new();
         let waiting = self.waiting.borrow().len();
         while decided.len() < waiting
-            && let Some(next) = self.next()
+            && let Some(next) = self.take_next()
         {
             let mut decision = apply(image, &next.command, &next.file);
             if let Ok(delta) = &decision {
@@ -257,8 +265,8 @@ impl Controller {
         decided
     }
 
-    /// Starts a new log file. If that fails, refuses the first command, which did not fit into the
-    /// old file.
+    /// Starts a new log file. If the disk is full, refuses the first command, which did not fit
+    /// into the old file.
     async fn make_room(&self, image: &Image, log: &mut MetadataLog) -> Result<(), LogError> {
         let full = match log.roll(image).await {
             Ok(()) => return Ok(()),
@@ -278,6 +286,7 @@ impl Controller {
         Ok(())
     }
 
+    /// Refuses all waiting and future commands, because the log has failed.
     fn stop(&self, failure: &LogError) {
         let message = format!("the metadata log failed, so the node stops: {failure}");
         let refusal = Refusal::new(ErrorCode::KafkaStorageError, message);
@@ -288,8 +297,8 @@ impl Controller {
     }
 }
 
-/// The refusal of a command whose node has stopped meanwhile.
-pub fn stops() -> Refusal {
+/// The refusal of a command whose node stopped before the answer came.
+pub fn node_stopped() -> Refusal {
     let message = "the node stops, and the change may or may not be made; look, and try again";
     Refusal::new(ErrorCode::RequestTimedOut, message)
 }

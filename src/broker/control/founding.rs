@@ -5,12 +5,12 @@
 //! voters. If a seed does not answer, the node waits: that seed may know a cluster, and two nodes
 //! that have lost their disks must not found a second one.
 //!
-//! All seeds come to the same result, so only the one with the lowest number acts. The others wait
-//! until it tells them about the new cluster.
+//! All seeds come to the same result, so only the seed with the lowest node id founds the cluster.
+//! The others keep asking until that seed answers with the new cluster.
 //!
-//! The first node of a cluster may be its own only seed. If it loses its disk, only the other
-//! members know better, and they keep calling its address. So such a node listens for a moment, and
-//! no node founds a cluster after a member has called it.
+//! The first node of a cluster may be its own only seed. If that node loses its disk, only the
+//! other members know that the cluster exists, and they keep connecting to its address. So such a
+//! node listens for a moment first. No node founds a cluster after a member has connected to it.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -32,27 +32,28 @@ use super::hello::MemberHello;
 use super::joining::Candidate;
 use super::quorum::OwnNode;
 
-/// The kind of the only frame that a node without a cluster sends, and of the answer.
+/// The frame kind of the question "which cluster are you in?", and of its answer.
 const FIND: u8 = 255;
 /// How often the seeds are asked.
 const ASK_EVERY: Duration = Duration::from_millis(100);
 /// The node logs which seeds are missing once in this many rounds.
 const ROUNDS_PER_LOG_LINE: u32 = 30;
-/// How long a node listens before it founds a cluster alone, beyond the time in which an attempt to
-/// connect to it fails. Members call more often than this.
+/// How long a node listens before it founds a cluster alone, in addition to the connect timeout.
+/// Members that search for a controller connect more often than this.
 const LISTEN_FOR: Duration = Duration::from_millis(500);
+/// The name of the file that holds the node's Raft id.
 const RAFT_ID: &str = "raft-id";
 
-/// A cluster, as a node that belongs to it knows it.
+/// A cluster, as one of its members reports it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KnownCluster {
     /// The cluster's id.
     pub cluster_id: String,
-    /// Its metadata as of this index say who belongs to it.
+    /// The index of the metadata that the other fields come from.
     pub index: MetadataIndex,
-    /// The version whose formats its nodes write.
+    /// The finalized cluster version.
     pub version: u8,
-    /// The nodes that vote on its metadata.
+    /// The nodes that vote in Raft.
     pub voters: Vec<Member>,
     /// The nodes that only receive the metadata.
     pub observers: Vec<Member>,
@@ -64,7 +65,7 @@ impl KnownCluster {
         self.voters.iter().chain(&self.observers)
     }
 
-    /// Whether the cluster has removed a node since `index`, when it belonged to it.
+    /// Whether the cluster has removed a node that was a member at `index`.
     fn has_removed(&self, raft_id: u64, index: MetadataIndex) -> bool {
         self.index > index && self.members().all(|member| member.raft_id != raft_id)
     }
@@ -79,31 +80,31 @@ enum SeedAnswer {
     Member(KnownCluster),
 }
 
-/// What follows from the answers.
+/// What a node without metadata does after a round of questions to its seeds.
 #[derive(Debug, PartialEq, Eq)]
 enum Conclusion {
     /// Ask again.
     Wait,
     /// This node founds the cluster with these voters.
     Found(Vec<Member>),
-    /// There is a cluster.
+    /// A cluster exists, and this node joins it.
     Join(KnownCluster),
-    /// Two seeds have the same number.
-    SameNumber(NodeId),
+    /// Two seeds have the same `node.id`.
+    SameNodeId(NodeId),
     /// Two seeds give clients the same host and port.
     SameAdvertised(String, u16),
     /// The node at this seed has another address in its settings.
     OtherAddress { seed: String, address: String },
-    /// The node at this seed lacks a protection that another seed has.
+    /// The node at this seed lacks a security setting that another seed has.
     Weaker {
         seed: String,
         weakness: &'static str,
     },
 }
 
-/// Judges the answers of all seeds, in the order of their addresses. `own` is this node's number in
-/// Raft.
-fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
+/// Decides whether to wait, found a cluster, join one, or refuse to start. `answers` has each
+/// seed's address and answer, ordered by address. `own` is this node's Raft id.
+fn conclude_from_answers(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     let known = answers.iter().find_map(|(_, answer)| match answer {
         Some(SeedAnswer::Member(known)) => Some(known.clone()),
         _ => None,
@@ -138,7 +139,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
     let mut numbers = BTreeSet::new();
     let mut chosen = empty.iter().filter_map(|(_, candidate)| candidate.node);
     if let Some(twice) = chosen.find(|node| !numbers.insert(*node)) {
-        return Conclusion::SameNumber(twice);
+        return Conclusion::SameNodeId(twice);
     }
     let mut advertised = BTreeSet::new();
     for (_, candidate) in &empty {
@@ -148,7 +149,7 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
             return Conclusion::SameAdvertised(host.clone(), *port);
         }
     }
-    // Nodes without a number get the free ones, in the order of their addresses.
+    // Nodes without a `node.id` get the free ids, in the order of their addresses.
     let mut free = (0..).map(NodeId).filter(|node| !numbers.contains(node));
     let voters = empty.iter().map(|(_, candidate)| Member {
         raft_id: candidate.raft_id,
@@ -170,34 +171,40 @@ fn judge(own: u64, answers: &[(String, Option<SeedAnswer>)]) -> Conclusion {
 /// Finds the cluster of a node without metadata, or founds it.
 ///
 /// # Errors
-/// Why this node can't be part of a cluster, also if seeds are still missing after `patience`.
+/// Why this node can't be part of a cluster, also if a seed is still silent after `seeds_timeout`.
 pub async fn find(
     network: &Rc<Network>,
     own: Candidate,
-    (seeds, patience): (&[String], Duration),
+    seeds: &[String],
+    seeds_timeout: Duration,
     listener: Listener,
     new_cluster_id: impl Fn() -> String,
 ) -> Result<KnownCluster, StartRefusal> {
     let raft_id = own.request.raft_id;
-    let telling = SeedAnswer::Empty(own);
+    let own_answer = SeedAnswer::Empty(own);
+    // The address of a member of an existing cluster that has connected to this node.
     let caller = Rc::new(RefCell::new(None));
     let shared = Rc::clone(&caller);
     let _answering = spawn(Rc::clone(network).accept(listener, move |stream| {
-        answer_as_empty(stream, telling.clone(), Rc::clone(&shared))
+        answer_as_empty(stream, own_answer.clone(), Rc::clone(&shared))
     }));
-    let listens = LISTEN_FOR + network.timeouts().connect;
+    let listen_time = LISTEN_FOR + network.timeouts().connect;
     let began = now();
     for round in 1_u32.. {
-        let mut answers = ask_all(network, seeds).await.map_err(StartRefusal)?;
-        let is_founder = matches!(judge(raft_id, &answers), Conclusion::Found(_));
+        let mut answers = ask_all_seeds(network, seeds).await.map_err(StartRefusal)?;
+        let is_founder = matches!(
+            conclude_from_answers(raft_id, &answers),
+            Conclusion::Found(_)
+        );
         let caller = caller.borrow().clone().filter(|_| is_founder);
         if let Some(caller) = caller {
-            let known = ask_member(network, &caller).await;
+            // The caller counts as one more seed, so its answer or its silence prevents a founding.
+            let known = ask_for_known_cluster(network, &caller).await;
             answers.push((caller, known.map(SeedAnswer::Member)));
         }
-        match judge(raft_id, &answers) {
+        match conclude_from_answers(raft_id, &answers) {
             Conclusion::Wait => {}
-            Conclusion::Found(_) if seeds.len() == 1 && began.elapsed() < listens => {}
+            Conclusion::Found(_) if seeds.len() == 1 && began.elapsed() < listen_time => {}
             Conclusion::Found(voters) => {
                 return Ok(KnownCluster {
                     cluster_id: new_cluster_id(),
@@ -208,7 +215,7 @@ pub async fn find(
                 });
             }
             Conclusion::Join(known) => return Ok(known),
-            Conclusion::SameNumber(node) => {
+            Conclusion::SameNodeId(node) => {
                 return Err(StartRefusal(format!(
                     "two of cluster.seeds have node.id={}; give each node a number of its own",
                     node.0
@@ -227,10 +234,10 @@ pub async fn find(
             }
         }
         let missing = silent_seeds(&answers);
-        if !missing.is_empty() && began.elapsed() >= patience {
+        if !missing.is_empty() && began.elapsed() >= seeds_timeout {
             return Err(StartRefusal(format!(
                 "{missing} of cluster.seeds did not answer within cluster.seeds_timeout_ms={}; start all seeds with the same cluster.secret_file or certificate authority, or correct the list",
-                patience.as_millis()
+                seeds_timeout.as_millis()
             )));
         }
         if round.is_multiple_of(ROUNDS_PER_LOG_LINE) {
@@ -250,28 +257,32 @@ fn weaker_seed(seed: &str, weakness: &str) -> StartRefusal {
     ))
 }
 
-/// The seeds that have not answered, with commas.
+/// The addresses of the seeds that have not answered, separated by commas.
 fn silent_seeds(answers: &[(String, Option<SeedAnswer>)]) -> String {
     let silent = answers.iter().filter(|(_, answer)| answer.is_none());
     let seeds: Vec<&str> = silent.map(|(seed, _)| &**seed).collect();
     seeds.join(", ")
 }
 
-/// Serves a connection to a node without metadata. `caller` gets the address of a calling member.
+/// Serves a connection while this node has no metadata. If a member of a cluster has connected, its
+/// address is stored in `caller`.
 async fn answer_as_empty(stream: PeerStream, own: SeedAnswer, caller: Rc<RefCell<Option<String>>>) {
     let Ok(first) = FrameReader::new(stream.clone()).first().await else {
         return;
     };
     if first.kind == FIND {
-        answer(&stream, &own).await;
+        send_answer(&stream, &own).await;
     } else if let Some(hello) = MemberHello::of(&first) {
         caller.replace(Some(hello.address));
     }
 }
 
-/// The cluster of the node at this address. `None` if it has none, or does not answer.
-pub(super) async fn ask_member(network: &Rc<Network>, address: &str) -> Option<KnownCluster> {
-    match ask(network, address).await {
+/// Asks the node at `address` for its cluster. `None` if the node has none, or does not answer.
+pub(super) async fn ask_for_known_cluster(
+    network: &Rc<Network>,
+    address: &str,
+) -> Option<KnownCluster> {
+    match ask_for_cluster(network, address).await {
         Ok(SeedAnswer::Member(known)) => Some(known),
         Ok(SeedAnswer::Empty(_)) | Err(_) => None,
     }
@@ -279,13 +290,13 @@ pub(super) async fn ask_member(network: &Rc<Network>, address: &str) -> Option<K
 
 /// The answers of all seeds, in the order of their addresses. Fails if a seed's release is too far
 /// from this one.
-async fn ask_all(
+async fn ask_all_seeds(
     network: &Rc<Network>,
     seeds: &[String],
 ) -> Result<Vec<(String, Option<SeedAnswer>)>, String> {
     let asking = seeds.iter().cloned().map(|seed| {
         let network = Rc::clone(network);
-        spawn(async move { (ask(&network, &seed).await, seed) })
+        spawn(async move { (ask_for_cluster(&network, &seed).await, seed) })
     });
     let mut answers = Vec::new();
     for one in asking.collect::<Vec<_>>() {
@@ -300,15 +311,15 @@ async fn ask_all(
     Ok(answers)
 }
 
-async fn ask(network: &Rc<Network>, seed: &str) -> io::Result<SeedAnswer> {
+async fn ask_for_cluster(network: &Rc<Network>, seed: &str) -> io::Result<SeedAnswer> {
     let stream = network.connect(seed).await?;
     send_frame(&stream, FIND, &[]).await?;
     let frame = FrameReader::new(stream).next_of_living().await?;
     Ok(SeedAnswer::take(&frame.body).ok_or(io::ErrorKind::InvalidData)?)
 }
 
-/// Asks the members of the cluster, as of this index, whether it has removed this node since. Then
-/// none of them sends it anything any more.
+/// Asks `members`, which are those at `index`, whether the cluster has since removed this node. A
+/// removed node must ask, because no member sends it anything.
 pub(super) async fn was_removed(
     network: &Rc<Network>,
     own: &OwnNode,
@@ -316,7 +327,7 @@ pub(super) async fn was_removed(
     index: MetadataIndex,
 ) -> bool {
     for member in members {
-        if let Ok(SeedAnswer::Member(known)) = ask(network, &member.address).await
+        if let Ok(SeedAnswer::Member(known)) = ask_for_cluster(network, &member.address).await
             && known.cluster_id == own.cluster_id
             && known.has_removed(own.raft_id, index)
         {
@@ -326,8 +337,10 @@ pub(super) async fn was_removed(
     false
 }
 
-/// A seed that belongs to another cluster than this node, with the id of that cluster. A member
-/// that is a cluster of its own does not count: it has lost its disk, and this node still has one.
+/// Finds a seed that belongs to another cluster than this node. Returns it with that cluster's id.
+///
+/// A member of this cluster that is alone in another cluster does not count. That member has lost
+/// its disk and founded a second cluster, so the fault is not with this node.
 pub async fn foreign_seed<'a>(
     network: &Rc<Network>,
     own: &OwnNode,
@@ -335,7 +348,7 @@ pub async fn foreign_seed<'a>(
     is_member: impl Fn(&str) -> bool,
 ) -> Option<(&'a str, String)> {
     for seed in seeds {
-        if let Ok(SeedAnswer::Member(known)) = ask(network, seed).await
+        if let Ok(SeedAnswer::Member(known)) = ask_for_cluster(network, seed).await
             && known.cluster_id != own.cluster_id
             && !(is_member(seed) && known.members().count() == 1)
         {
@@ -345,12 +358,12 @@ pub async fn foreign_seed<'a>(
     None
 }
 
-async fn answer(stream: &PeerStream, own: &SeedAnswer) {
+async fn send_answer(stream: &PeerStream, own: &SeedAnswer) {
     // A node that went away asks again.
     let _ = send_frame(stream, FIND, &[Buf::from(own.encode())]).await;
 }
 
-/// Answers a node without metadata. Returns `false` if the frame does not come from such a node.
+/// Answers a `FIND` frame with this node's cluster. Returns `false` for any other kind of frame.
 pub(super) async fn answer_if_asked(
     stream: &PeerStream,
     first: &Frame,
@@ -359,7 +372,7 @@ pub(super) async fn answer_if_asked(
     if first.kind != FIND {
         return false;
     }
-    answer(stream, &SeedAnswer::Member(known())).await;
+    send_answer(stream, &SeedAnswer::Member(known())).await;
     true
 }
 
@@ -403,8 +416,8 @@ pub fn has_raft_id(directory: &Path) -> bool {
     disk::exists(&directory.join(RAFT_ID))
 }
 
-/// The node's number in Raft. It is drawn once for a directory, and kept even if the node stops
-/// before it has found its cluster: the others may already count on its vote.
+/// Reads the node's Raft id, or draws and stores one for a new directory. The id is kept even if
+/// the node stops before it has found its cluster: other seeds may already count on its vote.
 ///
 /// # Errors
 /// If the disk fails.
@@ -485,7 +498,7 @@ mod tests {
                 }
                 (seed.to_owned(), answer)
             });
-            judge(own, &answers.collect::<Vec<_>>())
+            conclude_from_answers(own, &answers.collect::<Vec<_>>())
         };
         let all = || [Some(empty(2)), Some(empty(0)), Some(empty(1))];
         let Conclusion::Found(voters) = verdict(100, all()) else {
@@ -505,7 +518,7 @@ mod tests {
         let one_is_there = [Some(empty(0)), member, None];
         assert_eq!(verdict(100, one_is_there), Conclusion::Join(known));
         let twice = verdict(100, [Some(empty(1)), Some(empty(0)), Some(empty(1))]);
-        assert_eq!(twice, Conclusion::SameNumber(NodeId(1)));
+        assert_eq!(twice, Conclusion::SameNodeId(NodeId(1)));
         let SeedAnswer::Empty(mut twin) = empty(1) else {
             unreachable!("see above")
         };
@@ -558,7 +571,7 @@ mod tests {
         let verdict = |first| {
             let answers = [protected(0, first), protected(1, Protection::ACLS)];
             let answers = SEEDS.map(str::to_owned).into_iter().zip(answers.map(Some));
-            judge(100, &answers.collect::<Vec<_>>())
+            conclude_from_answers(100, &answers.collect::<Vec<_>>())
         };
         let weaker = Conclusion::Weaker {
             seed: "a:1".to_owned(),
@@ -590,7 +603,7 @@ mod tests {
             seed: "a:1".to_owned(),
             address: "10.0.0.1:1".to_owned(),
         };
-        assert_eq!(judge(100, &answers), expected);
+        assert_eq!(conclude_from_answers(100, &answers), expected);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! The first frame on a connection for Raft's messages. It says who calls.
+//! The first frame on a connection between members. The frame identifies the caller.
 
 use streambus_metadata::codec::{Bytes, put_text};
 
@@ -8,9 +8,9 @@ use streambus_broker_peers::{Frame, HELLO};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct MemberHello {
     pub(super) cluster_id: String,
-    /// The caller's number in Raft.
+    /// The caller's Raft id.
     pub(super) raft_id: u64,
-    /// Its `cluster.address`.
+    /// The caller's `cluster.address`.
     pub(super) address: String,
 }
 
@@ -23,7 +23,7 @@ impl MemberHello {
         body
     }
 
-    /// `None` if the frame is something else.
+    /// Decodes a hello. `None` if the frame is malformed or of another kind.
     pub(super) fn of(frame: &Frame) -> Option<MemberHello> {
         let mut bytes = Bytes(&frame.body);
         let hello = MemberHello {

@@ -1,8 +1,7 @@
 //! Joining a cluster that exists.
 //!
-//! A node without metadata asks a voter to add it. The voter answers with the node's number and the
-//! present metadata, from which the node starts. It is an observer then, until the controller gives
-//! it a vote.
+//! A node without metadata asks a voter to add it. The voter answers with the node's id and a
+//! snapshot of the metadata. The new node starts as an observer, until the controller promotes it.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -19,7 +18,7 @@ use streambus_storage::journal::EntryId;
 
 use super::founding::KnownCluster;
 
-/// The kind of the request, and of the answer.
+/// The frame kind of a request to join, and of its answer.
 pub(super) const JOIN: u8 = 254;
 /// How long to wait before the voters are asked again.
 const ASK_EVERY: Duration = Duration::from_millis(200);
@@ -27,9 +26,9 @@ const ASK_EVERY: Duration = Duration::from_millis(200);
 /// A node without a cluster, as it describes itself to seeds and voters.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// Its number and its addresses.
+    /// The node's ids and addresses.
     pub request: JoinRequest,
-    /// What its settings protect.
+    /// The security features that the node's settings turn on.
     pub protection: Protection,
 }
 
@@ -59,10 +58,10 @@ impl Candidate {
     }
 }
 
-/// A node's place in its cluster, and the metadata as of an entry of Raft's log.
+/// What a joining node receives: its id, and the metadata as of an entry of Raft's log.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct JoinSnapshot {
-    /// The number of the node.
+    /// The id that the cluster has given the node.
     pub node: NodeId,
     /// The last entry that the metadata include.
     pub at: EntryId,
@@ -83,9 +82,10 @@ pub async fn join(
 ) -> Result<JoinSnapshot, StartRefusal> {
     let began = now();
     let mut is_logged = false;
-    let sessions = Duration::from_millis(config.session_timeout_ms) * 3;
-    // Since when each round has found the number in use. Time without a controller does not count:
-    // a new one gives the former node a whole session.
+    // A node that replaces another must wait until the controller fences the former one.
+    let in_use_wait_max = Duration::from_millis(config.session_timeout_ms) * 3;
+    // Since when every round has found the node id in use. Any other result resets this time,
+    // because a new controller gives the former node a whole new session.
     let mut in_use_since = None;
     while began.elapsed() < Duration::from_millis(config.seeds_timeout_ms) {
         let earlier = in_use_since.take();
@@ -94,22 +94,25 @@ pub async fn join(
         for voter in others.filter(|voter| voter.address != joining.request.address) {
             // The voter itself may wait for a controller.
             let within = network.timeouts().command + network.timeouts().request;
-            let answer = timeout(within, ask(network, &voter.address, joining)).await;
+            let answer = timeout(within, request_join(network, &voter.address, joining)).await;
             let refusal = match answer.ok().flatten() {
                 None => continue,
                 Some(Ok(joined)) => return Ok(joined),
                 Some(Err(refusal)) => refusal,
             };
-            let may_pass = match refusal.code {
+            let is_retriable = match refusal.code {
                 ErrorCode::DuplicateBrokerRegistration => {
-                    in_use_since.insert(earlier.unwrap_or_else(now)).elapsed() < sessions
+                    let since = earlier.unwrap_or_else(now);
+                    in_use_since = Some(since);
+                    since.elapsed() < in_use_wait_max
                 }
                 code => code.is_retriable(),
             };
-            if !may_pass {
+            if !is_retriable {
                 return Err(StartRefusal(refusal.message));
             }
-            if !std::mem::replace(&mut is_logged, true) {
+            if !is_logged {
+                is_logged = true;
                 tracing::info!(%refusal, "the cluster does not accept this node yet; it asks again");
             }
             break;
@@ -124,7 +127,8 @@ pub async fn join(
     )))
 }
 
-async fn ask(
+/// Sends a `JOIN` request to a voter. `None` if no readable answer comes.
+async fn request_join(
     network: &Rc<Network>,
     voter: &str,
     joining: &Candidate,
@@ -137,8 +141,8 @@ async fn ask(
     take_answer(&frame.body)
 }
 
-/// The number that a node got with this delta.
-pub(super) fn number_in(delta: &Delta, raft_id: u64) -> Option<NodeId> {
+/// The node id that the delta of a join gives to the member with this Raft id.
+pub(super) fn assigned_node_id(delta: &Delta, raft_id: u64) -> Option<NodeId> {
     let mut members = delta.changes.iter().flat_map(|change| match change {
         Change::VotersSet { voters: members } | Change::ObserversSet { observers: members } => {
             members.as_slice()
@@ -149,7 +153,7 @@ pub(super) fn number_in(delta: &Delta, raft_id: u64) -> Option<NodeId> {
     Some(own.node)
 }
 
-/// The bytes of an answer.
+/// The body of the answer to a `JOIN` request.
 pub(super) fn encode_answer(answer: &Result<JoinSnapshot, Refusal>) -> Vec<u8> {
     let mut out = Vec::new();
     match answer {

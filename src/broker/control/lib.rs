@@ -1,5 +1,13 @@
 //! The controller: decides changes of the metadata, makes them durable, and sends them to all
 //! cores.
+//!
+//! A *command* asks for a change. The controller *decides* the command: it either refuses it, or
+//! turns it into a *delta*. A core *absorbs* the delta by applying it to its *image*, which is the
+//! core's copy of the metadata.
+//!
+//! * A standalone node runs [`Controller::run`] over the [`log`].
+//! * The nodes of a cluster run Raft over that log, as Kafka's controllers do: see [`quorum`].
+//! * A node without metadata first goes through [`founding`] and [`joining`].
 
 #![forbid(unsafe_code)]
 
@@ -22,7 +30,7 @@ mod scrub;
 pub mod second_cluster;
 pub mod usage;
 
-pub use controller::{Controller, Publish, Submit, stops};
+pub use controller::{Controller, Publish, Submit, node_stopped};
 pub use quorum::{Leaseholder, QuorumState};
 pub use scrub::MetadataScrub;
 

@@ -23,7 +23,7 @@ pub use streambus_storage::journal::Room;
 /// The size of a log file is a multiple of this.
 const BLOCK_BYTES: u64 = 4 << 10;
 
-/// The term of all entries. A single node never has another leader.
+/// The term of all entries of a standalone node, which never holds an election.
 const TERM: u64 = 1;
 
 /// Why the metadata cannot be read or written.
@@ -89,8 +89,8 @@ impl LogError {
         }
     }
 
-    /// Whether the metadata is damaged or lost. `false` means that this version cannot read it, or
-    /// may not.
+    /// Whether the metadata are damaged or lost. `false` means another cause, such as a later
+    /// format or missing permissions.
     pub fn is_damage(&self) -> bool {
         match self {
             LogError::Damaged { .. } => true,
@@ -152,11 +152,11 @@ impl MetadataLog {
         }
         if let Some(old) = old {
             // Remove the old log only after the new one has been read back.
-            restored(dir, &Journal::read(dir).await?)?;
+            restore_image(dir, &Journal::read(dir).await?)?;
             old.remove().await?;
         }
         let (journal, found) = Journal::open(dir, config).await?;
-        let (identity, image) = restored(dir, &found)?;
+        let (identity, image) = restore_image(dir, &found)?;
         Ok(OpenedLog {
             identity,
             image,
@@ -174,7 +174,8 @@ impl MetadataLog {
     pub async fn found(
         dir: &Path,
         identity: &Identity,
-        (version, voters): (u8, Vec<Member>),
+        version: u8,
+        voters: Vec<Member>,
         file_bytes: usize,
     ) -> Result<(), LogError> {
         let mut bytes = Vec::new();
@@ -189,7 +190,7 @@ impl MetadataLog {
     /// Creates a log for a node that joins a cluster.
     ///
     /// # Errors
-    /// If the metadata that it got cannot be read, or the disk fails.
+    /// If the received snapshot cannot be read, or the disk fails.
     pub async fn join(
         dir: &Path,
         cluster_id: String,
@@ -207,7 +208,7 @@ impl MetadataLog {
         create_at(dir, &identity, *at, &image, journal_config(file_bytes)).await
     }
 
-    /// Makes a node that was alone the first voter of a cluster. `image` is the content of the log.
+    /// Makes a standalone node the first voter of a cluster. `image` is the content of the log.
     ///
     /// # Errors
     /// The node must not start.
@@ -225,8 +226,13 @@ impl MetadataLog {
             vote: 0,
             commit: index.0,
         };
-        let room = (self.stage(&delta), self.journal.set_hard_state(state));
-        assert_eq!(room, (Room::Fits, Room::Fits), "the file is new");
+        let delta_room = self.stage(&delta);
+        let state_room = self.journal.set_hard_state(state);
+        assert_eq!(
+            (delta_room, state_room),
+            (Room::Fits, Room::Fits),
+            "the file is new"
+        );
         self.commit().await?;
         image.absorb(&delta);
         Ok(())
@@ -248,7 +254,7 @@ impl MetadataLog {
         }
     }
 
-    /// The journal, for the controller of a cluster.
+    /// Hands the journal over to Raft, which writes it in a cluster.
     pub fn into_journal(self) -> Journal {
         self.journal
     }
@@ -260,7 +266,7 @@ impl MetadataLog {
     pub async fn verify(dir: PathBuf) -> Result<Option<(Identity, Image)>, LogError> {
         if Journal::is_in(&dir) {
             let found = Journal::read(&dir).await?;
-            return restored(&dir, &found).map(Some);
+            return restore_image(&dir, &found).map(Some);
         }
         match OldLog::find(&dir)? {
             Some(old) => old.read().await.map(Some),
@@ -335,8 +341,8 @@ impl MetadataLog {
     /// Writes a snapshot and starts a new log file. `image` is the content of the log.
     ///
     /// # Errors
-    /// After [`StorageError::NoSpace`] the log can still be used, but the reserve is gone. After
-    /// any other error the node must stop.
+    /// After [`StorageError::NoSpace`] the log can still be used, but its reserved disk space is
+    /// gone. After any other error the node must stop.
     pub(super) async fn roll(&mut self, image: &Image) -> Result<(), LogError> {
         let at = entry_id(image.index());
         assert_eq!(at, self.journal.last(), "a snapshot of another image");
@@ -407,7 +413,7 @@ async fn convert(dir: &Path, old: &OldLog, config: JournalConfig) -> Result<(), 
 }
 
 /// The identity and the image that a journal contains.
-fn restored(dir: &Path, found: &RecoveredJournal) -> Result<(Identity, Image), LogError> {
+fn restore_image(dir: &Path, found: &RecoveredJournal) -> Result<(Identity, Image), LogError> {
     let identity = found.label.split_first_chunk().and_then(|(node, id)| {
         Some(Identity {
             cluster_id: std::str::from_utf8(id).ok()?.to_owned(),
@@ -426,7 +432,7 @@ fn restored(dir: &Path, found: &RecoveredJournal) -> Result<(Identity, Image), L
         restore(&mut image, at, piece)?;
     }
     for entry in &found.entries {
-        // In a cluster, the last entries may not be committed. A node that is alone commits each
+        // In a cluster, the last entries may not be committed. A standalone node commits each
         // entry by writing it.
         let is_alone = image.voters().is_empty();
         if is_alone || entry.id.index <= found.hard_state.commit {

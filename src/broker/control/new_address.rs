@@ -1,8 +1,10 @@
 //! A node that starts with another `cluster.address` than the metadata have for it.
 //!
-//! It stays the same member, because its number in Raft belongs to its data directory. It calls the
-//! voters (`quorum/search.rs`). They send to the address that it gives (`quorum/callers.rs`), and
-//! the controller writes that address to the metadata.
+//! The node stays the same member, because its Raft id belongs to its data directory.
+//!
+//! 1. The node connects to the voters (`quorum/search.rs`).
+//! 2. The voters send to the address that the node gives (`quorum/callers.rs`).
+//! 3. The controller writes that address to the metadata.
 
 use std::rc::Rc;
 
@@ -10,7 +12,7 @@ use streambus_broker_config::StartRefusal;
 use streambus_broker_peers::Network;
 use streambus_metadata::Image;
 
-use super::founding::{KnownCluster, ask_member};
+use super::founding::{KnownCluster, ask_for_known_cluster};
 use super::quorum::OwnNode;
 
 /// Checks that a node with a new address does not still run at its old one. Two processes with
@@ -28,7 +30,7 @@ pub async fn check(
     let Some(old) = old.map(|member| &*member.address) else {
         return Ok(());
     };
-    let answer = ask_member(network, old).await;
+    let answer = ask_for_known_cluster(network, old).await;
     if answer.is_some_and(|known| is_twin(&known, own, old)) {
         return Err(StartRefusal(format!(
             "it is a copy of the directory of node {}, which runs at {old}; stop that node to move it to {}, or choose an empty directory to add a node",
@@ -43,8 +45,8 @@ pub async fn check(
     Ok(())
 }
 
-/// Whether the answer from the old address comes from the same node. Another node that has got that
-/// address lists itself there.
+/// Whether the answer from the old address comes from a process with this node's Raft id. If
+/// another member has taken over that address, the answer lists that member there too.
 fn is_twin(answer: &KnownCluster, own: &OwnNode, old: &str) -> bool {
     let there = answer.members().filter(|member| member.address == old);
     answer.cluster_id == own.cluster_id && there.map(|member| member.raft_id).eq([own.raft_id])

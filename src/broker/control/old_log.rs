@@ -1,4 +1,4 @@
-//! Reads the metadata log of builds before the journal. A start converts it.
+//! Reads the format of the metadata log that preceded the journal. A node converts it at its start.
 //!
 //! ```text
 //! <index, 20 digits>.log        the deltas from this index on, in frames
@@ -74,14 +74,14 @@ impl OldLog {
         if let Some(index) = self.snapshots.last() {
             let path = self.dir.join(snapshot_name(*index));
             let file = OldFile::read(path, SNAPSHOT_MAGIC, *index).await?;
-            let mut image = file.empty();
+            let mut image = file.initial_image();
             file.restore_snapshot(&mut image)?;
             found = Some((file.identity, image));
         }
         for first in &self.logs {
             let path = self.dir.join(log_name(*first));
             let file = OldFile::read(path, LOG_MAGIC, *first).await?;
-            let empty = || (file.identity.clone(), file.empty());
+            let empty = || (file.identity.clone(), file.initial_image());
             let (identity, image) = found.get_or_insert_with(empty);
             if *identity != file.identity {
                 let what = format!(
@@ -100,8 +100,8 @@ impl OldLog {
         Ok(remove_if_there(&self.dir.join("reserve")).await?)
     }
 
-    /// Removes all files of the log. Logs and snapshots are last: they are how a restart finds the
-    /// rest.
+    /// Removes all files of the log. Logs and snapshots go last, because after a crash a restart
+    /// needs one of them to notice the remaining files.
     ///
     /// # Errors
     /// If the disk fails.
@@ -137,9 +137,9 @@ struct OldFile {
 
 /// A frame with a correct checksum.
 struct OldFrame<'a> {
-    /// The index of its first delta.
+    /// The index of the frame's first delta.
     first: MetadataIndex,
-    /// Its deltas: one group of changes for each.
+    /// The frame's deltas: one group of changes for each.
     groups: &'a [u8],
     /// The position of the next frame.
     next: usize,
@@ -152,10 +152,11 @@ impl OldFile {
         index: MetadataIndex,
     ) -> Result<OldFile, LogError> {
         let bytes = disk::read_whole(&path).await?;
-        OldFile::of(path, magic, index, bytes)
+        OldFile::parse(path, magic, index, bytes)
     }
 
-    fn of(
+    /// Checks the header in the bytes of a file. `index` is the one in the file's name.
+    fn parse(
         path: PathBuf,
         magic: [u8; 8],
         index: MetadataIndex,
@@ -190,8 +191,8 @@ impl OldFile {
         })
     }
 
-    /// The image before the first change. It only has the node and its lanes.
-    fn empty(&self) -> Image {
+    /// The image before the first change, which has only the node and its lanes.
+    fn initial_image(&self) -> Image {
         let mut bytes = Vec::new();
         let registered = Change::NodeRegistered {
             node: self.identity.node,
@@ -207,6 +208,7 @@ impl OldFile {
         image
     }
 
+    /// The frame at a byte position. `None` if it is incomplete, or its checksum is wrong.
     fn frame_at(&self, position: usize) -> Option<OldFrame<'_>> {
         let mut rest = self.bytes.get(position..)?;
         let checksum = u32_of(&mut rest)?;
@@ -216,9 +218,9 @@ impl OldFile {
         let groups = rest.get(..length)?;
         let covered = covered.get(..FRAME_HEADER_BYTES - 4 + length)?;
         // The checksum includes the index of the file, so a frame of another file is invalid.
-        let holds = checksum == crc32_of(&[&self.index.0.to_le_bytes(), covered]);
+        let is_valid = checksum == crc32_of(&[&self.index.0.to_le_bytes(), covered]);
         let end = position + FRAME_HEADER_BYTES + length;
-        holds.then_some(OldFrame {
+        is_valid.then_some(OldFrame {
             first,
             groups,
             next: end.next_multiple_of(FRAME_ALIGN),
@@ -272,6 +274,7 @@ impl OldFile {
         self.restore(image, self.index, &[], position)
     }
 
+    /// Applies the deltas of this log file that `image` does not have yet.
     fn replay(&self, image: &mut Image) -> Result<(), LogError> {
         let missing = |position| self.damaged(position, "deltas are missing before this one");
         if self.index > image.index().next() {
@@ -294,6 +297,7 @@ impl OldFile {
             }
             position = frame.next;
         }
+        // An invalid frame is a torn last write, unless a valid frame follows it.
         let rest = self.bytes.get(position..).unwrap_or_default();
         let written = rest.iter().rposition(|byte| *byte != 0).unwrap_or(0);
         let mut later = (FRAME_ALIGN..=written).step_by(FRAME_ALIGN);
@@ -304,6 +308,7 @@ impl OldFile {
     }
 }
 
+/// The header's fields after the checksum: the file's index, its owner, and the number of lanes.
 fn header_fields(mut rest: &[u8]) -> Option<(MetadataIndex, Identity, u16)> {
     let index = MetadataIndex(u64_of(&mut rest)?);
     let node = NodeId(u16_of(&mut rest)?);

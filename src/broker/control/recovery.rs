@@ -1,7 +1,7 @@
-//! Lets a cluster go on after it has lost half of its voters or more for good.
+//! Recovers a cluster that has permanently lost at least half of its voters.
 //!
-//! This rewrites the metadata log of one stopped node: see [`take_over`]. Raft's promise no longer
-//! holds then, so [`survey`] first looks for a reason not to.
+//! Recovery rewrites the metadata log of one stopped node, which becomes the only voter: see
+//! [`take_over`]. That can lose committed metadata, so [`survey`] first checks that it is needed.
 
 use std::path::Path;
 use std::rc::Rc;
@@ -13,7 +13,7 @@ use streambus_shards::spawn;
 use streambus_storage::journal::{EntryId, HardState, Room};
 use streambus_telemetry::{BreakerMetrics, Registry};
 
-use super::founding::ask_member;
+use super::founding::ask_for_known_cluster;
 use super::log::{LogError, MetadataLog};
 
 /// Another member, as a stopped node finds it.
@@ -21,19 +21,19 @@ use super::log::{LogError, MetadataLog};
 pub struct SurveyedMember {
     /// The member.
     pub member: Member,
-    /// Whether it votes.
+    /// Whether the member is a voter.
     pub is_voter: bool,
-    /// The index of its metadata. `None` if it does not answer.
+    /// The index of the member's metadata. `None` if the member does not answer.
     pub index: Option<MetadataIndex>,
 }
 
 /// Why a node must not become the only voter.
 #[derive(Debug, thiserror::Error)]
 pub enum RecoveryRefusal {
-    /// Its certificates or passwords can't be loaded.
+    /// The node's certificates or passwords can't be loaded.
     #[error("{0}")]
     Security(streambus_security::SecurityError),
-    /// It is in no cluster.
+    /// The node is in no cluster.
     #[error("this node is not a member of a cluster, so it has no voters to lose")]
     NoMember,
     /// The cluster needs no recovery.
@@ -44,14 +44,14 @@ pub enum RecoveryRefusal {
         /// All voters.
         voters: usize,
     },
-    /// The node with this number is the better one.
+    /// The node with this id has newer metadata, so the recovery should run there.
     #[error(
         "node {0} has newer metadata; stop it and recover there, unless that is done; then start this node"
     )]
     NewerNode(u16),
 }
 
-/// Asks the other members how far their metadata go.
+/// Asks the other members for the index of their metadata, and checks that this node may take over.
 ///
 /// # Errors
 /// Why this node must not take over, and what to do instead.
@@ -75,7 +75,7 @@ pub async fn survey(
         let address = member.address.clone();
         (
             member,
-            spawn(async move { ask_member(&network, &address).await }),
+            spawn(async move { ask_for_known_cluster(&network, &address).await }),
         )
     });
     let mut found = Vec::new();
@@ -92,12 +92,12 @@ pub async fn survey(
     if image.members().all(|member| member.node != own.node) {
         return Err(RecoveryRefusal::NoMember);
     }
-    judge(image.index(), image.voters().len(), &found)?;
+    check_recovery_is_needed(image.index(), image.voters().len(), &found)?;
     Ok(found)
 }
 
-/// Checks that the cluster needs a recovery, and that no running node is a better one for it.
-fn judge(
+/// Checks that the cluster has lost its majority, and that no running node has newer metadata.
+fn check_recovery_is_needed(
     own: MetadataIndex,
     voters: usize,
     others: &[SurveyedMember],
@@ -116,8 +116,8 @@ fn judge(
     }
 }
 
-/// Makes the node the only voter. `directory` is that of its metadata, and nobody else may use it.
-/// A crash leaves the old voters or the new one.
+/// Makes the node the only voter. `directory` holds the node's metadata log, and no other process
+/// may use it. After a crash, the log has either the old voters or the new one.
 ///
 /// # Errors
 /// If the metadata can't be read or written.
@@ -133,7 +133,7 @@ pub async fn recover(directory: &Path, own: &Identity, config: &Config) -> Resul
     journal
         .install(EntryId { term, index }, || snapshot::pieces(&image))
         .await?;
-    // The lost voters may have committed the last entries without saying so.
+    // Keep the uncommitted entries too: the lost voters may have committed them unnoticed.
     for entry in journal.entries(index + 1..u64::MAX) {
         let restored = image.restore(MetadataIndex(entry.id.index), &entry.data);
         restored.map_err(|error| LogError::misread(directory, "its last entries", &error))?;
@@ -201,7 +201,7 @@ mod tests {
                     index: index.map(MetadataIndex),
                 };
             let found: Vec<_> = (1..).zip(others).map(surveyed).collect();
-            let judged = judge(MetadataIndex(5), voters, &found);
+            let judged = check_recovery_is_needed(MetadataIndex(5), voters, &found);
             match (judged.map_err(|error| error.to_string()), expected) {
                 (Ok(()), None) => {}
                 (Err(reason), Some(start)) => assert!(reason.starts_with(start), "{reason}"),

@@ -1,7 +1,8 @@
-//! Asks the cluster whether it can spare a damaged lane, before its node repairs the lane.
+//! Asks the cluster whether it can spare a damaged lane, before its node repairs the lane. A repair
+//! may lose records, so other nodes must lead the lane's partitions.
 //!
-//! The node's own metadata can't tell. It may have become the last complete replica of a partition
-//! while it was down, or the other nodes may be damaged too.
+//! The node's own metadata can't tell. The node may have become the last complete replica of a
+//! partition while it was down, or the other nodes may be damaged too.
 
 use std::io;
 use std::rc::Rc;
@@ -13,7 +14,7 @@ use streambus_shards::{Buf, sleep, timeout};
 
 use streambus_broker_peers::{FrameReader, Network, PeerStream, send_frame};
 
-/// The kind of the frames of question and answer.
+/// The frame kind of the question, and of its answer.
 pub(super) const SPARE: u8 = 251;
 const ASK_EVERY: Duration = Duration::from_millis(200);
 
@@ -50,8 +51,9 @@ async fn ask(network: &Rc<Network>, address: &str, question: &[Buf]) -> io::Resu
     Ok(answer.kind == SPARE && *answer.body == [1])
 }
 
-/// The answer to a question. `None` if it is malformed.
-pub(super) fn judge(question: &[u8], cluster_id: &str, image: &Image) -> Option<bool> {
+/// Whether the asking node may repair its lane, by `image`. The image must be at least as new as
+/// the asking node's. `None` if the question is malformed.
+pub(super) fn evaluate_question(question: &[u8], cluster_id: &str, image: &Image) -> Option<bool> {
     let mut bytes = Bytes(question);
     let cluster = bytes.text()?;
     let index = MetadataIndex(bytes.u64()?);

@@ -1,8 +1,11 @@
-//! A node that is its own only seed founds a second cluster, if it has lost its disk and no member
-//! reaches it in time. Clients then write to both. So it ends as soon as it knows.
+//! Stops a node that has founded a second cluster by mistake.
 //!
-//! A mark in the data directory refuses further starts at that address: the node would serve until
-//! the next call. Its records stay for an operator.
+//! 1. A node is its own only seed, and other nodes have joined its cluster.
+//! 2. The node loses its disk and starts again. No member connects in time, so it founds a cluster.
+//! 3. Clients write to both clusters. So the node stops as soon as a member connects.
+//!
+//! A marker file in the data directory refuses further starts at that address. Otherwise the node
+//! would serve again until the next connection. The node's records stay for an operator.
 
 use std::path::Path;
 
@@ -13,11 +16,12 @@ use streambus_telemetry::OtherCluster;
 use super::founding::KnownCluster;
 use super::quorum::OwnNode;
 
-/// It has three lines: this node's address, the other cluster's id, and the address of a member.
+/// The marker file. Its three lines are this node's address, the other cluster's id, and the
+/// address of a member of that cluster.
 const MARK: &str = "SECOND-CLUSTER";
 
-/// Whether a cluster has another data directory at this node's address and with its number. The
-/// survivor of a recovered quorum keeps its number in Raft, so the old voters can't end it.
+/// Whether `other` lists this node's id and address with another Raft id, which means another data
+/// directory. The survivor of a quorum recovery keeps its Raft id, so the old voters can't stop it.
 pub(super) fn is_listed(own: &OwnNode, other: &KnownCluster) -> bool {
     other.members().all(|one| one.raft_id != own.raft_id)
         && other
@@ -26,7 +30,7 @@ pub(super) fn is_listed(own: &OwnNode, other: &KnownCluster) -> bool {
 }
 
 fn refusal(mark: &Path, cluster_id: &str, member: &str) -> String {
-    // Both come from the network.
+    // The id and the address come from the network.
     let id = cluster_id.escape_debug();
     let member = member.escape_debug();
     let mark = mark.display();
@@ -35,7 +39,7 @@ fn refusal(mark: &Path, cluster_id: &str, member: &str) -> String {
     )
 }
 
-/// Writes the mark. Returns why the node ends.
+/// Writes the marker file. Returns the message with which the node stops.
 pub async fn mark(directory: &Path, own: &OwnNode, other: &OtherCluster) -> String {
     let path = directory.join(MARK);
     let lines = format!("{}\n{}\n{}\n", own.address, other.cluster_id, other.address);
@@ -45,7 +49,7 @@ pub async fn mark(directory: &Path, own: &OwnNode, other: &OtherCluster) -> Stri
     refusal(&path, &other.cluster_id, &other.address)
 }
 
-/// Looks for the mark.
+/// Refuses the start if the marker file names this node's current address.
 ///
 /// # Errors
 /// Why the node may not start.

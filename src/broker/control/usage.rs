@@ -1,4 +1,4 @@
-//! How full the disks of a node are, and what its replicas weigh. Plans need that.
+//! The disk capacity and the replica sizes that nodes report to the rebalancer.
 
 use std::collections::BTreeMap;
 
@@ -7,27 +7,27 @@ use streambus_metadata::NodeId;
 use streambus_metadata::derived::AsPlain;
 use streambus_proto::partition::PartitionKey;
 
-/// What the nodes in service have answered.
+/// The usage of each node in service that has answered.
 pub type ClusterUsage = BTreeMap<NodeId, NodeUsage>;
 
-/// The answer of one node.
+/// The disks and replicas of one node.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeUsage {
     /// For each disk, how many bytes of replicas it can hold in all.
     pub rooms: Vec<u64>,
-    /// Its replicas.
+    /// The node's replicas.
     pub replicas: Vec<ReplicaUsage>,
 }
 
-/// What one replica weighs.
+/// The size and the write rate of one replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReplicaUsage {
     /// The partition.
     #[rkyv(with = AsPlain)]
     pub key: PartitionKey,
-    /// The size of its batches.
+    /// The size of the replica's batches.
     pub bytes: u64,
-    /// What producers write to it. Only a leader knows.
+    /// The rate at which producers write. Only the partition's leader knows it.
     pub bytes_per_second: u64,
 }
 

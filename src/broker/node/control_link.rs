@@ -8,7 +8,7 @@ use streambus_rules::lease::Lease;
 use streambus_shards::{CoreId, Mesh, MeshSeed, Traffic, mesh_seeds, spawn, timeout};
 
 use streambus_broker_control::usage::ClusterUsage;
-use streambus_broker_control::{Leaseholder, Publish, QuorumState, Submit, stops};
+use streambus_broker_control::{Leaseholder, Publish, QuorumState, Submit, node_stopped};
 use streambus_broker_peers::CoreConnection;
 use streambus_broker_shard::Messenger;
 use streambus_broker_shard::asks;
@@ -133,7 +133,10 @@ impl Submit for ControlLink {
     async fn submit(&self, command: Command) -> Decision {
         let asked = ControlAsk::Submit(Box::new(command));
         let decided = self.0.call(THREAD, Traffic::Work, asked).await;
-        decided.ok().flatten().unwrap_or_else(|| Err(stops()))
+        decided
+            .ok()
+            .flatten()
+            .unwrap_or_else(|| Err(node_stopped()))
     }
 }
 
@@ -193,7 +196,8 @@ mod tests {
             let [core, _thread] = link_seeds();
             let commands = Rc::new(Controller::default());
             let passing = Rc::clone(&commands);
-            let _task = spawn(async move { passing.pass_on(ControlLink(core.0.grow())).await });
+            let _task =
+                spawn(async move { passing.forward_commands(ControlLink(core.0.grow())).await });
             let file = view().file().clone();
             let mut refused = 0;
             for _ in 0..4_100 {

@@ -64,7 +64,7 @@ pub(super) fn begin(
     spawned.map_err(|error| format!("the control thread can't start: {error}"))?;
     let link = own.on_core(messenger.clone());
     let to = link.clone();
-    spawn(async move { commands.pass_on(to).await }).detach();
+    spawn(async move { commands.forward_commands(to).await }).detach();
     let to = link.clone();
     let tell = async move |index| to.ask(ControlAsk::HasDropped(index)).await;
     spawn_in(
@@ -108,7 +108,7 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let network = start.around.network(config, 0);
     let handle = QuorumHandle::new(member.own.clone(), file, rules, Rc::clone(&network), image);
     // Before Raft brings the metadata up to date.
-    let starts = Starts::read(Path::new(&config.data.dir), handle.registered_start().1).await;
+    let starts = Starts::read(Path::new(&config.data.dir), handle.registered_incarnation()).await;
     if let Some(proof) = &start.around.guard.security.cluster {
         spawn(demand_secret_when_due(
             Arc::clone(proof),
@@ -143,11 +143,12 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     let to = cores.clone();
     let pass = move |connection| to.clone().pass(connection);
     thread.handle.network().pass_to_cores(pass);
-    spawn(Rc::clone(&thread.handle).keep_publishing(cores.clone())).detach();
+    spawn(Rc::clone(&thread.handle).run_publisher(cores.clone())).detach();
     let asked = cores.clone();
-    spawn(Rc::clone(&thread.handle).keep_weighing(async move || asked.usage().await)).detach();
+    spawn(Rc::clone(&thread.handle).run_usage_gathering(async move || asked.usage().await))
+        .detach();
     let health = Arc::clone(&thread.start.around.health);
-    spawn(Rc::clone(&thread.handle).keep_pinging(health)).detach();
+    spawn(Rc::clone(&thread.handle).run_pings(health)).detach();
     thread.check_age(starts).await?;
     thread
         .handle
@@ -162,7 +163,7 @@ async fn keep_searching(start: Arc<Start>, handle: Rc<QuorumHandle>) {
     let member = member(&start);
     let seeds = member.taken.seeds.clone();
     let health = Arc::clone(&start.around.health);
-    let reason = match handle.keep_searching(seeds, health).await {
+    let reason = match handle.run_voter_search(seeds, health).await {
         SearchEnd::OtherCluster(other) => {
             second_cluster::mark(Path::new(&start.config.data.dir), &member.own, &other).await
         }
@@ -189,12 +190,13 @@ impl ControlThread {
     async fn check_age(&self, starts: Starts) -> Result<(), String> {
         let member = member(&self.start);
         self.submit_at_start(Command::Barrier).await?;
-        let (version, registered) = self.handle.registered_start();
+        let version = self.handle.cluster_version();
+        let registered = self.handle.registered_incarnation();
         let mut is_suspect = registered.is_some_and(|start| !starts.has(start));
         if planted::on("suspect-nobody") {
             is_suspect = false;
         }
-        let is_back = |lane| self.handle.had_failed(lane) && !self.start.disks.is_offline(lane);
+        let is_back = |lane| self.handle.is_lane_failed(lane) && !self.start.disks.is_offline(lane);
         let lanes = (0..self.start.lanes).filter(|lane| is_suspect || is_back(*lane));
         let lanes = member.suspect_lanes.get_or_init(|| lanes.collect());
         if version < SECOND_VERSION {
@@ -234,7 +236,7 @@ impl ControlThread {
         let mut marks = marks(Path::new(&self.start.config.data.dir));
         let mut is_first = true;
         // A late request of an earlier start may replace the registration. Then it is made again.
-        while !self.handle.has_left() {
+        while !self.handle.has_ended_session() {
             self.register(marks.is_empty()).await?;
             self.report_disks().await?;
             if std::mem::take(&mut is_first) {
@@ -244,7 +246,7 @@ impl ControlThread {
             removed
                 .map_err(|error| format!("{error}; check the disk, and start the node again"))?;
             self.handle
-                .keep_beating(cores, member.registration.incarnation)
+                .run_heartbeats(cores, member.registration.incarnation)
                 .await;
         }
         Ok(())
@@ -253,7 +255,7 @@ impl ControlThread {
     /// No replica may be elected whose disk has failed before the first heartbeat.
     async fn report_disks(&self) -> Result<(), String> {
         let start = &self.start;
-        let (version, _) = self.handle.registered_start();
+        let version = self.handle.cluster_version();
         let broker_epoch = self
             .handle
             .broker_epoch(member(start).registration.incarnation);

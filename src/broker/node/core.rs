@@ -244,7 +244,7 @@ fn begin_control(
     let health = Arc::clone(&start.around.health);
     let running = Rc::clone(&controller);
     let task = spawn(async move {
-        if let Err(failed) = running.run(image, log, (scrub, &health), &publisher).await {
+        if let Err(failed) = running.run(image, log, scrub, &health, &publisher).await {
             halt::<()>(&failed.to_string()).await;
         }
     });

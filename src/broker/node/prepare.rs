@@ -407,10 +407,18 @@ async fn join(
     let candidate = Candidate::new(request, around.guard.security.protection());
     let network = around.network(config, 0);
     let patience = Duration::from_millis(config.cluster.seeds_timeout_ms);
-    let seeds = (&*cluster.seeds, patience);
+    let seeds = &cluster.seeds;
     around.health.set(State::AwaitingSeeds);
     let new_id = || cluster_id(config);
-    let known = founding::find(&network, candidate.clone(), seeds, listener, new_id).await?;
+    let known = founding::find(
+        &network,
+        candidate.clone(),
+        seeds,
+        patience,
+        listener,
+        new_id,
+    )
+    .await?;
     let fits = around.versions.check(known.version);
     fits.map_err(|refusal| refusal.message)?;
     if let Some(wanted) = &config.node.cluster_id
@@ -447,8 +455,8 @@ async fn join(
         cluster_id: known.cluster_id.clone(),
         node: own.node,
     };
-    let first = (known.version, known.voters);
-    let founded = MetadataLog::found(&metadata, &identity, first, bytes).await;
+    let founded =
+        MetadataLog::found(&metadata, &identity, known.version, known.voters, bytes).await;
     founded.map_err(|error| text_of(&error))
 }
 

@@ -144,10 +144,8 @@ fn the_controller_decides_in_order_and_answers_when_every_core_knows() {
                     .run(
                         image,
                         log,
-                        (
-                            MetadataScrub::default(),
-                            &streambus_telemetry::Health::new(1),
-                        ),
+                        MetadataScrub::default(),
+                        &streambus_telemetry::Health::new(1),
                         &cores,
                     )
                     .await
@@ -207,7 +205,7 @@ fn a_standalone_node_keeps_no_committed_delta_in_memory() {
             while image.topic_count() == usize::from(number) {
                 streambus_shards::yield_now().await;
                 controller
-                    .round(&mut image, &mut log, &cores)
+                    .run_round(&mut image, &mut log, &cores)
                     .await
                     .unwrap();
             }
@@ -267,10 +265,8 @@ fn a_change_without_space_is_refused_and_a_later_one_is_made() {
                 runs.run(
                     image,
                     log,
-                    (
-                        MetadataScrub::default(),
-                        &streambus_telemetry::Health::new(1),
-                    ),
+                    MetadataScrub::default(),
+                    &streambus_telemetry::Health::new(1),
                     &cores,
                 )
                 .await
@@ -312,10 +308,8 @@ fn a_raised_size_is_that_of_the_next_file() {
                     .run(
                         image,
                         log,
-                        (
-                            MetadataScrub::default(),
-                            &streambus_telemetry::Health::new(1),
-                        ),
+                        MetadataScrub::default(),
+                        &streambus_telemetry::Health::new(1),
                         &cores,
                     )
                     .await

@@ -36,7 +36,7 @@ fn registered() -> Image {
         lanes: 4,
         bytes: Buf::empty(),
     };
-    file.empty()
+    file.initial_image()
 }
 
 fn header(magic: [u8; 8], index: MetadataIndex) -> Vec<u8> {
@@ -224,9 +224,9 @@ fn no_bytes_are_too_much_for_the_decoder() {
     let try_it = |bytes: &[u8]| {
         for (magic, index) in [(SNAPSHOT_MAGIC, 20), (LOG_MAGIC, 11)] {
             let bytes = Buf::from(bytes.to_vec());
-            let file = OldFile::of(PathBuf::new(), magic, MetadataIndex(index), bytes);
+            let file = OldFile::parse(PathBuf::new(), magic, MetadataIndex(index), bytes);
             if let Ok(file) = file {
-                let _ = file.restore_snapshot(&mut file.empty());
+                let _ = file.restore_snapshot(&mut file.initial_image());
                 let mut image = image_of(10).0;
                 let _ = file.replay(&mut image);
             }

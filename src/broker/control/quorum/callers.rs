@@ -1,7 +1,7 @@
-//! The nodes that have connected, with the addresses that they gave.
+//! The nodes that have connected to this one, with the address that each gave for itself.
 //!
-//! The metadata may not know them yet: a controller may have joined while this node was away, and a
-//! node may have a new address.
+//! The local metadata may lack these addresses: the controller may have joined while this node was
+//! down, and a node may have moved.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -11,28 +11,29 @@ use streambus_telemetry::OtherCluster;
 
 /// The most nodes whose addresses are kept.
 const CALLERS_MAX: usize = 256;
-/// For this long after its last connection, a node's own word on its address beats the metadata.
+/// The address that a node gave overrides the metadata for this long after its last connection.
 const CURRENT_FOR: Duration = Duration::from_secs(3);
-/// Another cluster counts as gone after this long without a call.
+/// Another cluster counts as gone after this long without a connection.
 const OTHER_CLUSTER_FOR: Duration = Duration::from_secs(30);
 
 struct CallingNode {
     raft_id: u64,
     address: String,
-    /// The number of its open connections.
+    /// The number of open connections from the node.
     open: usize,
-    /// When the last one has ended.
+    /// When a connection from the node last opened or closed.
     ended: Instant,
 }
 
-/// See the module.
+/// The members and foreign clusters that have connected to this node.
 #[derive(Default)]
 pub(super) struct Callers {
-    /// The latest first.
+    /// The node that connected last comes first.
     nodes: RefCell<Vec<CallingNode>>,
-    /// Another cluster that takes this node for one of its own, and when it last called.
+    /// Another cluster that takes this node for its member, and when that cluster last connected.
     other_cluster: RefCell<Option<(OtherCluster, Instant)>>,
-    /// Another cluster that has confirmed that it lists this node, which has no other member.
+    /// Set if this node is alone in its cluster, and another cluster has confirmed that it lists
+    /// this node. The node must then stop: see [`crate::second_cluster`].
     pub(super) first_cluster: RefCell<Option<OtherCluster>>,
 }
 
@@ -62,34 +63,35 @@ impl Callers {
     pub(super) fn disconnected(&self, raft_id: u64) {
         let mut nodes = self.nodes.borrow_mut();
         if let Some(node) = nodes.iter_mut().find(|one| one.raft_id == raft_id) {
-            (node.open, node.ended) = (node.open.saturating_sub(1), now());
+            node.open = node.open.saturating_sub(1);
+            node.ended = now();
         }
     }
 
-    /// Where a node is. `stored` is its address in the metadata.
+    /// The best known address of a node. `stored` is the node's address in the metadata.
     pub(super) fn address(&self, raft_id: u64, stored: Option<&str>) -> Option<String> {
         let nodes = self.nodes.borrow();
-        let counts = |one: &&CallingNode| {
+        let is_current = |one: &&CallingNode| {
             stored.is_none() || one.open > 0 || one.ended.elapsed() < CURRENT_FOR
         };
         let caller = nodes
             .iter()
             .find(|one| one.raft_id == raft_id)
-            .filter(counts);
+            .filter(is_current);
         caller
             .map(|one| &*one.address)
             .or(stored)
             .map(str::to_owned)
     }
 
-    /// Records a call of another cluster. Returns whether it is the first in a while.
+    /// Records a connection from another cluster. Returns whether none came for a while before.
     pub(super) fn record_other_cluster(&self, other: OtherCluster) -> bool {
         let is_first = self.other_cluster().is_none();
         self.other_cluster.replace(Some((other, now())));
         is_first
     }
 
-    /// Another cluster that has called lately.
+    /// The other cluster that has connected within [`OTHER_CLUSTER_FOR`], if any.
     pub(super) fn other_cluster(&self) -> Option<OtherCluster> {
         let (other, at) = self.other_cluster.borrow().clone()?;
         (at.elapsed() < OTHER_CLUSTER_FOR).then_some(other)

@@ -1,7 +1,7 @@
 //! What the controller logs about its cluster.
 //!
 //! Each committed change of a node gets a line. One failure changes thousands of partitions, so
-//! those are summed up by topic, at most once a second.
+//! changes of partitions are summed up by topic, at most once a second.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -54,7 +54,7 @@ impl fmt::Display for TopicCounts {
     }
 }
 
-/// The changes of partitions that are not logged yet. It is dropped with the leadership.
+/// The changes of partitions that are not logged yet. They belong to one term of the controller.
 pub(super) struct ClusterEvents {
     new_leaders: TopicCounts,
     shrunk: TopicCounts,
@@ -68,7 +68,7 @@ pub(super) struct ClusterEvents {
 }
 
 impl ClusterEvents {
-    /// A new controller looks for offline partitions once the nodes have had time to find it.
+    /// The first summary is delayed, so that the nodes have time to find the new controller.
     pub(super) fn new() -> ClusterEvents {
         ClusterEvents {
             new_leaders: TopicCounts::default(),
@@ -95,14 +95,13 @@ impl ClusterEvents {
                 && let Some(topic) = before.topic_by_id(*id)
                 && let Some(old) = topic.partition(*index)
             {
-                let lacks = |one: &[NodeId], other: &[NodeId]| {
-                    usize::from(other.iter().any(|node| !one.contains(node)))
-                };
                 let name = &topic.name;
+                let has_shrunk = lacks_any(&place.in_sync, &old.in_sync);
+                let has_grown = lacks_any(&old.in_sync, &place.in_sync);
                 self.new_leaders
                     .add(name, usize::from(old.leader != place.leader));
-                self.shrunk.add(name, lacks(&place.in_sync, &old.in_sync));
-                self.grown.add(name, lacks(&old.in_sync, &place.in_sync));
+                self.shrunk.add(name, usize::from(has_shrunk));
+                self.grown.add(name, usize::from(has_grown));
             }
         }
     }
@@ -113,7 +112,8 @@ impl ClusterEvents {
         if self.next_summary > now() || !(self.has_changes || reminds) {
             return;
         }
-        (self.has_changes, self.next_summary) = (false, now() + SUMMARY_EVERY);
+        self.has_changes = false;
+        self.next_summary = now() + SUMMARY_EVERY;
         self.log_changes();
         let mut offline = TopicCounts::default();
         for topic in image.topics() {
@@ -135,7 +135,8 @@ impl ClusterEvents {
                 "partitions are offline: no replica with all their records runs; start the nodes, or mend the disks, that `streambus cluster health` names"
             );
         }
-        (self.offline, self.next_reminder) = (offline, now() + REMINDER_EVERY);
+        self.offline = offline;
+        self.next_reminder = now() + REMINDER_EVERY;
     }
 
     /// Logs the changes of leaders and ISRs so far.
@@ -152,8 +153,14 @@ impl ClusterEvents {
     }
 }
 
+/// Whether `nodes` lacks at least one of `expected`.
+pub(super) fn lacks_any(nodes: &[NodeId], expected: &[NodeId]) -> bool {
+    expected.iter().any(|node| !nodes.contains(node))
+}
+
+/// Logs one line for each change of a node in a committed delta.
 fn log_nodes(before: &Image, delta: &Delta) {
-    // A node is out of service from its registration until its first heartbeat.
+    // A registration also fences the node until its first heartbeat. That is no failure to log.
     let mut has_started = false;
     let is_clean = |change: &Change| change.edit::<CleanStop>().is_some();
     for change in &delta.changes {
@@ -206,7 +213,7 @@ fn log_nodes(before: &Image, delta: &Delta) {
     }
 }
 
-/// Logs what is new in the list of the voters, or in that of the observers.
+/// Logs the joins, new addresses and new roles in a new list of voters or of observers.
 fn log_members(before: &Image, members: &[Member], are_voters: bool) {
     for member in members {
         let node = member.node.0;

@@ -1,4 +1,4 @@
-//! Sends this node's commands to the controller on another node, and answers those of others.
+//! Forwards this node's commands to the controller, and answers those that other nodes forward.
 
 use std::cell::{Cell, RefCell};
 use std::rc::Rc;
@@ -7,25 +7,26 @@ use std::time::Duration;
 
 use rustc_hash::FxHashMap;
 use streambus_metadata::codec::{Bytes, put_bytes, put_text};
-use streambus_metadata::{Change, Command, Decision, Delta, MetadataIndex, NodeFile, Refusal};
+use streambus_metadata::{Command, Decision, Delta, MetadataIndex, NodeFile, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::sync::{Slot, either};
 use streambus_shards::{rng_u64, sleep, spawn, timeout};
 
-use super::handle::LOOK_EVERY;
+use super::handle::CHECK_EVERY;
 use super::serving::{DECIDED, SUBMIT};
 use super::{QuorumHandle, not_controller};
 use crate::controller::Submission;
 
-/// How long the controller may take to answer a command that may be sent twice.
+/// How long to wait for the answer to an idempotent command before it is sent again.
 const REPEAT_AFTER: Duration = Duration::from_millis(500);
 /// How long to wait before a command is sent to another controller.
 const RETRY_AFTER: Duration = Duration::from_millis(20);
 
-/// An answer of the controller: it is true from this index on.
+/// An answer of the controller, with the index that the local cores must absorb before the answer
+/// is passed on. A client then never sees metadata that are older than its answer.
 type IndexedDecision = (MetadataIndex, Decision);
 
-/// The commands that wait for an answer of the controller, by their tickets.
+/// The commands that wait for an answer of the controller. A ticket is their correlation id.
 pub(super) struct ForwardedCommands {
     asked: RefCell<FxHashMap<u64, Rc<Slot<IndexedDecision>>>>,
     last_ticket: Cell<u64>,
@@ -35,7 +36,7 @@ impl ForwardedCommands {
     pub(super) fn new() -> ForwardedCommands {
         ForwardedCommands {
             asked: RefCell::default(),
-            // An answer to an earlier start of this node may still arrive.
+            // A random start keeps answers to an earlier process of this node from matching.
             last_ticket: Cell::new(rng_u64() / 2),
         }
     }
@@ -57,7 +58,7 @@ impl ForwardedCommands {
     pub(super) fn take_answer(&self, bytes: &mut Bytes<'_>) -> Option<()> {
         let ticket = bytes.u64()?;
         let decided = take_decided(bytes)?;
-        // If the ticket is gone, the command was given up.
+        // If the ticket is gone, its sender has stopped waiting.
         if let Some(slot) = self.close(ticket) {
             slot.fill(decided);
         }
@@ -66,28 +67,29 @@ impl ForwardedCommands {
 }
 
 impl QuorumHandle {
-    /// Sends a command to the controller on another node. Returns it if none can be reached.
-    pub(super) fn pass_on(self: &Rc<Self>, next: Submission) -> Option<Submission> {
+    /// Forwards a command to the controller. Returns the command if no controller is reachable.
+    pub(super) fn forward_command(self: &Rc<Self>, next: Submission) -> Option<Submission> {
         // A controller of an earlier release would close the connection.
         if let Err(refusal) = self.image.borrow().require_version(next.command.version()) {
             next.answer.fill(Err(refusal));
             return None;
         }
-        let (Some(leader), false) = self.leader() else {
+        let Some(address) = self.remote_controller() else {
             return Some(next);
         };
-        if self.peers.is_down(&leader) {
-            // It may have died, and then another one is elected soon.
+        if self.peers.is_down(&address) {
+            // The controller may have died. The command waits for the next election.
             return Some(next);
         }
-        spawn(Rc::clone(self).ask(leader, next)).detach();
+        spawn(Rc::clone(self).ask_controller(address, next)).detach();
         None
     }
 
-    async fn ask(self: Rc<Self>, leader: Rc<str>, next: Submission) {
+    /// Sends a command to the controller at `address`, and answers the command or queues it again.
+    async fn ask_controller(self: Rc<Self>, address: Rc<str>, next: Submission) {
         let (ticket, slot) = self.forwarded.open();
         let body = encode_submit(ticket, &self.own.address, &next.command, &next.file);
-        self.peers.send(&leader, SUBMIT, body);
+        self.peers.send(&address, SUBMIT, body);
         let repeats = may_repeat(&next.command);
         let within = if repeats {
             REPEAT_AFTER
@@ -96,22 +98,26 @@ impl QuorumHandle {
         };
         let mut decided = None;
         let answer = async { decided = Some(slot.take().await) };
-        // If the time is up, there is no answer.
-        let _ = timeout(within, either(answer, self.is_gone(&leader))).await;
+        // After a timeout, `decided` stays `None`.
+        let _ = timeout(
+            within,
+            either(answer, self.wait_until_controller_is_gone(&address)),
+        )
+        .await;
         self.forwarded.close(ticket);
         match decided {
             Some((_, Err(refusal))) if refusal.code == ErrorCode::NotController => {
                 sleep(RETRY_AFTER).await;
-                self.controller.put_back(next);
-                self.controller.wake();
+                self.commands.put_back(next);
+                self.commands.wake();
             }
             Some((index, decision)) => {
-                self.publisher.absorbs(index).await;
+                self.publisher.wait_until_absorbed(index).await;
                 next.answer.fill(decision);
             }
             None if repeats => {
-                self.controller.put_back(next);
-                self.controller.wake();
+                self.commands.put_back(next);
+                self.commands.wake();
             }
             None => {
                 let message = "the controller did not answer, and the change may or may not be made; look, and try again";
@@ -121,25 +127,26 @@ impl QuorumHandle {
         }
     }
 
-    /// Resolves when the node at this address has ended, or is no longer the controller.
-    async fn is_gone(&self, leader: &str) {
-        let is_still_controller = || self.leader().0.is_none_or(|now| &*now == leader);
-        while is_still_controller() && !self.peers.is_down(leader) {
-            sleep(LOOK_EVERY).await;
+    /// Resolves when the node at `address` is down, or another node is known to be the controller.
+    async fn wait_until_controller_is_gone(&self, address: &str) {
+        let is_still_controller = || self.controller_address().is_none_or(|now| &*now == address);
+        while is_still_controller() && !self.peers.is_down(address) {
+            sleep(CHECK_EVERY).await;
         }
     }
 
-    /// Decides the command of another node, and sends the answer.
-    pub(super) async fn decide_for(
+    /// Decides a command that the node at `from` has forwarded, and sends that node the answer.
+    pub(super) async fn decide_forwarded(
         self: Rc<Self>,
         from: String,
         ticket: u64,
         command: Command,
         file: NodeFile,
     ) {
-        let decision = match self.leader() {
-            (_, true) => self.controller.submit(command, file).await,
-            _ => Err(not_controller()),
+        let decision = if self.is_controller() {
+            self.commands.submit(command, file).await
+        } else {
+            Err(not_controller())
         };
         let mut body = ticket.to_le_bytes().to_vec();
         put_decided(&mut body, self.publisher.absorbed(), &decision);
@@ -147,7 +154,7 @@ impl QuorumHandle {
     }
 }
 
-/// Whether a command may be carried out twice.
+/// Whether a command is idempotent, so that it may be sent again if its answer is lost.
 fn may_repeat(command: &Command) -> bool {
     match command {
         Command::AllocateProducerIds { .. }
@@ -175,7 +182,7 @@ fn may_repeat(command: &Command) -> bool {
     }
 }
 
-/// `from` is the address that gets the answer.
+/// The body of a `SUBMIT` frame. `from` is the address that gets the answer.
 pub(super) fn encode_submit(
     ticket: u64,
     from: &str,
@@ -189,17 +196,14 @@ pub(super) fn encode_submit(
     body
 }
 
+/// Appends a decision to a `DECIDED` frame. A refusal has no index of its own, so it carries
+/// `absorbed`: the last delta that the controller's cores have absorbed.
 pub(super) fn put_decided(out: &mut Vec<u8>, absorbed: MetadataIndex, decision: &Decision) {
     match decision {
         Ok(delta) => {
             out.push(0);
             out.extend_from_slice(&delta.index.0.to_le_bytes());
-            let mut changes = Vec::new();
-            delta
-                .changes
-                .iter()
-                .for_each(|change| change.encode(&mut changes));
-            put_bytes(out, &changes);
+            put_bytes(out, &super::encode(delta));
         }
         Err(refusal) => {
             out.push(1);
@@ -215,11 +219,7 @@ fn take_decided(bytes: &mut Bytes<'_>) -> Option<IndexedDecision> {
     if is_refused {
         return Some((index, Err(Refusal::take(bytes)?)));
     }
-    let mut encoded = bytes.bytes()?;
-    let mut changes = Vec::new();
-    while !encoded.is_empty() {
-        changes.push(Change::take(&mut encoded).ok()?);
-    }
+    let changes = super::decode(bytes.bytes()?).ok()?;
     let delta = Delta {
         after: MetadataIndex(index.0.checked_sub(1)?),
         index,

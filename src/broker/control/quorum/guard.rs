@@ -2,12 +2,12 @@
 //!
 //! Raft trusts its peers: it panics on a message that no correct node sends, and it stores entries
 //! without reading them. It also assumes that no voter forgets a vote or an entry. A data directory
-//! that was restored from a backup breaks that assumption, and nothing in the directory shows it.
+//! that was restored from a backup breaks that assumption, and nothing in the directory shows that.
 //!
 //! * After its start, a node becomes the controller only if all voters agree, until
 //!   `cluster.restart_wait_ms` is over. Otherwise a restored voter could help a lagging one to a
 //!   majority, and committed entries would be lost.
-//! * A node that has lost entries tells the controller, and gets them again.
+//! * A node that has lost entries reports that to the controller, and gets them again.
 //! * If the histories have split anyway, the node outside the majority stops before it
 //!   stores an entry: see [`super::history`].
 
@@ -24,22 +24,22 @@ use streambus_shards::{Instant, now};
 use super::history::{self, History, HistoryFault};
 use super::store::Store;
 
-/// How long the controller may take to notice that this node has lost entries. One of an earlier
-/// release never does.
+/// How long the controller may take to notice that this node has lost entries. A controller of an
+/// earlier release never notices.
 const RESENT_WITHIN: Duration = Duration::from_secs(5);
 /// The time between two warnings about malformed messages.
 const WARN_EVERY: Duration = Duration::from_secs(10);
 /// The highest term. At one election a millisecond, it is reached after 9,000 years.
 const TERM_MAX: u64 = 1 << 48;
 
-/// See the module.
+/// The filter between the network and Raft.
 pub(super) struct MessageGuard {
     history: History,
     /// Until when this node needs the pre-votes of all voters. `None` once it has had a controller.
     needs_all_until: Option<Instant>,
-    /// The pre-votes that wait for the others. At most one of each voter.
+    /// The granted pre-votes that are held back until all voters agree. At most one of each voter.
     held: Vec<Message>,
-    /// The highest committed entry that this node has had and lost.
+    /// The highest committed index that this node once acknowledged, and then found missing.
     lost_index: u64,
     /// Since when the controller believes that this node has entries which it has lost.
     lost_since: Option<Instant>,
@@ -47,7 +47,7 @@ pub(super) struct MessageGuard {
 }
 
 impl MessageGuard {
-    /// The guard of a node that starts.
+    /// Creates the guard when the node starts.
     pub(super) fn new(raft: &Raft<Store>, restart_wait: Duration) -> MessageGuard {
         // A new cluster has nothing to lose.
         let mut waits = raft.raft_log.last_index() > 0;
@@ -64,7 +64,7 @@ impl MessageGuard {
         }
     }
 
-    /// Passes a message to Raft, if it is sound. `None` stands for bytes that are no message.
+    /// Passes a message to Raft if it passes all checks. `None` stands for undecodable bytes.
     ///
     /// # Errors
     /// Why this node can't take part in its cluster, with the remedy. Nothing of the message is
@@ -75,7 +75,7 @@ impl MessageGuard {
         message: Option<Message>,
     ) -> Result<(), String> {
         let sound = message.filter(|message| is_well_formed(raft, message));
-        let taken = sound.map_or(Err(HistoryFault::Malformed), |one| self.take(raft, one));
+        let taken = sound.map_or(Err(HistoryFault::Malformed), |one| self.dispatch(raft, one));
         if raft.leader_id != INVALID_ID {
             self.needs_all_until = None;
         }
@@ -94,7 +94,8 @@ impl MessageGuard {
         }
     }
 
-    fn take(&mut self, raft: &mut Raft<Store>, message: Message) -> Result<(), HistoryFault> {
+    /// Applies the checks for the type of a well-formed message. Then drops or steps it.
+    fn dispatch(&mut self, raft: &mut Raft<Store>, message: Message) -> Result<(), HistoryFault> {
         let log = &raft.raft_log;
         let lacks_entries = log.last_index() < self.lost_index;
         match message.msg_type {
@@ -107,19 +108,23 @@ impl MessageGuard {
             {
                 return Ok(());
             }
-            // Raft answers with its term, and reads nothing else.
+            // For a message of an old term, Raft answers with its own term and reads nothing else.
             _ if message.term < raft.term => {}
-            MessageType::MsgAppend | MessageType::MsgSnapshot => return self.store(raft, message),
-            MessageType::MsgHeartbeat => return self.hear(raft, message),
+            MessageType::MsgAppend | MessageType::MsgSnapshot => {
+                return self.step_append(raft, message);
+            }
+            MessageType::MsgHeartbeat => return self.step_heartbeat(raft, message),
             MessageType::MsgAppendResponse if raft.state == StateRole::Leader => {
                 self.history = History::default();
-                return note_progress(raft, message);
+                return step_append_response(raft, message);
             }
+            // A candidate gets no vote if it lacks entries that this node knows to be committed.
             MessageType::MsgRequestVote | MessageType::MsgRequestPreVote
                 if message.index < self.lost_index || history::lacks_committed(raft, &message) =>
             {
                 return Ok(());
             }
+            // A node that has lost entries must not become the controller.
             MessageType::MsgRequestPreVoteResponse | MessageType::MsgTimeoutNow
                 if lacks_entries =>
             {
@@ -135,19 +140,25 @@ impl MessageGuard {
             }
             _ => {}
         }
-        pass(raft, message);
+        pass_to_raft(raft, message);
         Ok(())
     }
 
-    /// Takes entries or a snapshot.
-    fn store(&mut self, raft: &mut Raft<Store>, message: Message) -> Result<(), HistoryFault> {
+    /// Passes entries or a snapshot to Raft, if they continue this node's history.
+    fn step_append(
+        &mut self,
+        raft: &mut Raft<Store>,
+        message: Message,
+    ) -> Result<(), HistoryFault> {
         let Some(checked) = self.history.check(raft, &message)? else {
             return Ok(());
         };
         let sent = raft.msgs.len();
-        pass(raft, message);
-        // Raft confirms all entries that are committed here. If the histories have split after
-        // those that were compared, the controller would never send the ones that show it.
+        pass_to_raft(raft, message);
+        // Acknowledge only what was compared. Raft would acknowledge all that is committed here:
+        // 1. This node has committed up to entry 20, and its history differs from entry 15 on.
+        // 2. The controller sends the entries 10 to 12, which match.
+        // 3. If Raft acknowledged 20, the controller would never send entry 15 to show the split.
         for answer in raft.msgs.iter_mut().skip(sent) {
             if answer.msg_type == MessageType::MsgAppendResponse && !answer.reject {
                 answer.index = answer.index.min(checked);
@@ -156,8 +167,14 @@ impl MessageGuard {
         Ok(())
     }
 
-    /// Takes a heartbeat. It names the last committed entry that this node has confirmed.
-    fn hear(&mut self, raft: &mut Raft<Store>, mut message: Message) -> Result<(), HistoryFault> {
+    /// Passes a Raft heartbeat on, and detects lost entries. The heartbeat names the last committed
+    /// entry that this node has acknowledged. If the log ends before that entry, a rejection makes
+    /// the controller send the missing entries again.
+    fn step_heartbeat(
+        &mut self,
+        raft: &mut Raft<Store>,
+        mut message: Message,
+    ) -> Result<(), HistoryFault> {
         let log = &raft.raft_log;
         let confirmed = message.commit;
         let last = log.last_index();
@@ -172,10 +189,11 @@ impl MessageGuard {
             ..Message::default()
         };
         if !log.match_term(confirmed, message.term) {
-            // A restored log may have another entry there. The next entries bring the index along.
+            // A restored log may have another entry at that index, which must not be committed.
+            // The next append carries the commit index too.
             message.commit = 0;
         }
-        pass(raft, message);
+        pass_to_raft(raft, message);
         if confirmed <= last {
             self.lost_since = None;
             return Ok(());
@@ -196,9 +214,11 @@ impl MessageGuard {
         Ok(())
     }
 
+    /// Passes a granted pre-vote to Raft. Soon after a start, holds it until all voters have
+    /// agreed.
     fn count_pre_vote(&mut self, raft: &mut Raft<Store>, granted: Message) {
         if self.needs_all_until.is_none_or(|until| until <= now()) {
-            return pass(raft, granted);
+            return pass_to_raft(raft, granted);
         }
         let voters = raft.prs().conf().to_conf_state().voters;
         self.held
@@ -208,38 +228,40 @@ impl MessageGuard {
         }
         if self.held.len() + 1 >= voters.len() {
             for held in self.held.drain(..) {
-                pass(raft, held);
+                pass_to_raft(raft, held);
             }
         }
     }
 }
 
-fn pass(raft: &mut Raft<Store>, message: Message) {
-    // An error means that the message is of another configuration.
+fn pass_to_raft(raft: &mut Raft<Store>, message: Message) {
+    // An error means that the sender is not in this node's Raft configuration.
     let _ = raft.step(message);
 }
 
-/// Takes a node's answer to entries, as the controller.
-fn note_progress(raft: &mut Raft<Store>, answer: Message) -> Result<(), HistoryFault> {
+/// On the controller, passes a node's response to an append to Raft.
+fn step_append_response(raft: &mut Raft<Store>, answer: Message) -> Result<(), HistoryFault> {
     let is_current = answer.term == raft.term;
     let last = raft.raft_log.last_index();
     if is_current && answer.index > last {
         return Err(HistoryFault::Malformed);
     }
     let progress = raft.mut_prs().get_mut(answer.from);
+    // Normally a node's log never ends before what the node has acknowledged.
     match progress.filter(|known| is_current && answer.reject && answer.reject_hint < known.matched)
     {
-        // The node has lost entries that it had confirmed. Raft would never send them again.
+        // The node has lost acknowledged entries. Raft by itself would never send them again.
         Some(progress) => {
             progress.become_probe();
-            (progress.matched, progress.next_idx) = (0, answer.reject_hint + 1);
+            progress.matched = 0;
+            progress.next_idx = answer.reject_hint + 1;
         }
-        None => pass(raft, answer),
+        None => pass_to_raft(raft, answer),
     }
     Ok(())
 }
 
-/// Whether a correct node may have sent this, whatever the logs are.
+/// Whether a correct node could have sent this message, regardless of the content of the logs.
 fn is_well_formed(raft: &Raft<Store>, message: &Message) -> bool {
     let is_between_nodes = matches!(
         message.msg_type,

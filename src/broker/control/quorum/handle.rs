@@ -1,5 +1,5 @@
-//! What the rest of a node shares with its part in Raft: messages, commands, heartbeats, and what
-//! was decided.
+//! The state that the tasks of the control thread share with the Raft loop: messages, commands,
+//! heartbeats, and committed deltas.
 //!
 //! Each part with its own state has a file: `inbox`, `callers`, `search`, `session`, `publisher`
 //! and `forwarding`. `serving` reads the frames of other nodes and passes them on.
@@ -29,19 +29,19 @@ use crate::founding;
 use crate::hello::MemberHello;
 use crate::usage::ClusterUsage;
 
-/// How often to look whether there is another controller.
-pub(super) const LOOK_EVERY: Duration = Duration::from_millis(5);
+/// How often a waiting task checks whether the controller has changed.
+pub(super) const CHECK_EVERY: Duration = Duration::from_millis(5);
 
-/// This node in its cluster.
+/// The identity of this node in its cluster.
 #[derive(Debug, Clone)]
 pub struct OwnNode {
     /// The cluster's id.
     pub cluster_id: String,
-    /// The node.
+    /// The node's `node.id`.
     pub node: NodeId,
-    /// Its number in Raft.
+    /// The node's id in Raft, which belongs to its data directory.
     pub raft_id: u64,
-    /// Where other nodes connect to, as `HOST:PORT`.
+    /// The address that other nodes connect to, as `HOST:PORT`.
     pub address: String,
 }
 
@@ -52,45 +52,51 @@ pub struct ClusterRules {
     pub heartbeat_every: Duration,
     /// How long a node may be silent before others take over its partitions.
     pub session_timeout: Duration,
-    /// How long a voter hears nothing from the controller before it may stand for election.
+    /// How long a voter hears nothing from the controller before it may campaign.
     pub election_timeout: Duration,
-    /// How long a voter that has started needs all voters to become the controller.
+    /// For this long after its start, a voter can only become the controller if all voters agree.
     pub restart_wait: Duration,
     /// The most voters. Further nodes stay observers.
     pub voters_max: usize,
 }
 
-/// See the module.
+/// The way into this node's [`Quorum`](super::Quorum). It lives on the control thread.
 pub struct QuorumHandle {
-    /// What the nodes have answered for the next plan.
+    /// The disk usage that the nodes have reported for the rebalancer's next plan.
     pub(super) usage: Cell<Option<ClusterUsage>>,
+    /// Wakes the task that gathers `usage`.
     pub(super) usage_wanted: Notify,
     pub(super) own: OwnNode,
     /// The address that the metadata had for this node at its start.
     address_at_start: Option<String>,
+    /// This node's settings, which accompany each of its commands.
     file: NodeFile,
     pub(super) rules: ClusterRules,
-    pub(super) controller: Rc<Controller>,
-    /// As of the last applied entry of Raft's log.
+    /// The queue of commands that wait to be decided or forwarded.
+    pub(super) commands: Rc<Controller>,
+    /// The committed metadata, as of the last applied entry of Raft's log.
     pub(super) image: Rc<RefCell<Image>>,
-    /// The term of that entry.
+    /// The term of the last applied entry.
     pub(super) applied_term: Cell<u64>,
     pub(super) peers: Peers,
-    /// The controller's address, if it is known, and whether it is this node.
-    leader: RefCell<(Option<Rc<str>>, bool)>,
-    /// Whether this node should no longer be the controller, because it stops.
-    resigns: Cell<bool>,
+    /// `None` while no controller is known.
+    controller_address: RefCell<Option<Rc<str>>>,
+    /// Whether Raft has elected this node.
+    is_controller: Cell<bool>,
+    /// Whether this node stops, and so should hand the controller's role over.
+    is_stopping: Cell<bool>,
     pub(super) inbox: Inbox,
     pub(super) callers: Callers,
     pub(super) search: VoterSearch,
     pub(super) session: NodeSession,
     pub(super) publisher: Publisher,
     pub(super) forwarded: ForwardedCommands,
+    /// What the pings have shown about the network links to other nodes.
     pub(super) links: RefCell<Links<NodeId>>,
 }
 
 impl QuorumHandle {
-    /// Begins with an image that all cores have.
+    /// Creates the handle. All cores must already have `image`.
     pub fn new(
         own: OwnNode,
         file: NodeFile,
@@ -113,13 +119,14 @@ impl QuorumHandle {
             own,
             file,
             rules,
-            controller: Rc::default(),
+            commands: Rc::default(),
             inbox: Inbox::default(),
             callers: Callers::default(),
             search: VoterSearch::default(),
             session: NodeSession::default(),
-            leader: RefCell::default(),
-            resigns: Cell::new(false),
+            controller_address: RefCell::default(),
+            is_controller: Cell::new(false),
+            is_stopping: Cell::new(false),
             publisher: Publisher::new(image.index()),
             image: Rc::new(RefCell::new(image)),
             applied_term: Cell::new(0),
@@ -128,40 +135,44 @@ impl QuorumHandle {
         })
     }
 
-    /// The way to the other nodes.
+    /// The network that connects this node to the others.
     pub fn network(&self) -> &Rc<Network> {
         self.peers.network()
     }
 
-    /// Has a command of this node decided.
+    /// Submits a command of this node, and waits until the local cores have absorbed its delta.
     ///
     /// # Errors
     /// The controller's refusal.
     pub async fn submit(&self, command: Command) -> Decision {
-        self.controller.submit(command, self.file.clone()).await
+        self.commands.submit(command, self.file.clone()).await
     }
 
     /// Lets [`Quorum::run`](super::Quorum::run) close the metadata log and return.
     pub fn close(&self) {
-        self.controller.close();
+        self.commands.close();
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.controller.is_closed()
+        self.commands.is_closed()
     }
 
-    /// The broker epoch that the cluster gave this start of the node, if it is the latest one.
+    /// This node's broker epoch, if `incarnation` identifies the node's latest registration.
     pub fn broker_epoch(&self, incarnation: u64) -> Option<u64> {
         let image = self.image.borrow();
         let registered = image.registration(self.own.node)?;
         (registered.incarnation == incarnation).then_some(registered.broker_epoch)
     }
 
-    /// The cluster's version, and the start of this node that it has registered last.
-    pub fn registered_start(&self) -> (u8, Option<u64>) {
+    /// The finalized cluster version.
+    pub fn cluster_version(&self) -> u8 {
+        self.image.borrow().version()
+    }
+
+    /// The incarnation of this node's latest registration. Each start has its own incarnation.
+    pub fn registered_incarnation(&self) -> Option<u64> {
         let image = self.image.borrow();
-        let registered = image.registration(self.own.node);
-        (image.version(), registered.map(|one| one.incarnation))
+        Some(image.registration(self.own.node)?.incarnation)
     }
 
     /// See [`Image::awaits_secret`].
@@ -169,16 +180,16 @@ impl QuorumHandle {
         self.image.borrow().awaits_secret(self.own.node)
     }
 
-    /// Gathers the usage of the nodes each time that a plan needs it.
-    pub async fn keep_weighing(self: Rc<Self>, gather: impl AsyncFn() -> ClusterUsage) {
+    /// Gathers the disk usage of the nodes whenever the rebalancer asks for it. Never returns.
+    pub async fn run_usage_gathering(self: Rc<Self>, gather: impl AsyncFn() -> ClusterUsage) {
         loop {
             self.usage_wanted.notified().await;
             self.usage.set(Some(gather().await));
         }
     }
 
-    /// Whether this node has last reported that the disk of a lane has failed.
-    pub fn had_failed(&self, lane: u16) -> bool {
+    /// Whether the metadata record the disk of this node's lane as failed.
+    pub fn is_lane_failed(&self, lane: u16) -> bool {
         self.image.borrow().lane_state(self.own.node, lane) == streambus_metadata::DiskState::Failed
     }
 
@@ -203,33 +214,33 @@ impl QuorumHandle {
         &self.file
     }
 
-    pub(super) fn controller(&self) -> &Rc<Controller> {
-        &self.controller
+    pub(super) fn commands(&self) -> &Rc<Controller> {
+        &self.commands
     }
 
     pub(super) fn rules(&self) -> &ClusterRules {
         &self.rules
     }
 
-    /// The image that Raft's log leads to. Only [`super::Quorum`] changes it.
+    /// The committed metadata. Only [`super::Quorum`] changes the image.
     pub(super) fn image(&self) -> Rc<RefCell<Image>> {
         Rc::clone(&self.image)
     }
 
-    /// An entry of this term was applied.
-    pub(super) fn applied(&self, term: u64) {
+    /// Records the term of the entry that was applied last.
+    pub(super) fn set_applied_term(&self, term: u64) {
         self.applied_term.set(term);
     }
 
-    /// Resolves when there is something to do for this node's part in Raft.
-    pub(super) fn came(&self) -> Notified<'_> {
-        self.controller.came()
+    /// Resolves when the Raft loop has work: a command, a message or a heartbeat.
+    pub(super) fn work_arrived(&self) -> Notified<'_> {
+        self.commands.work_arrived()
     }
 
     pub(super) fn take_messages(&self) -> Vec<Buf> {
         let messages = self.inbox.take_messages();
         if !messages.is_empty() {
-            self.session.record_reached();
+            self.session.record_raft_message();
         }
         messages
     }
@@ -238,30 +249,40 @@ impl QuorumHandle {
         self.inbox.take_heartbeats()
     }
 
-    pub(super) fn set_leader(&self, address: Option<&str>, is_own: bool) {
-        let mut leader = self.leader.borrow_mut();
-        if leader.0.as_deref() != address {
-            leader.0 = address.map(Rc::from);
-            self.session.forget_pace();
+    /// Records whom Raft considers the controller.
+    pub(super) fn set_controller(&self, address: Option<&str>, is_this_node: bool) {
+        if self.controller_address.borrow().as_deref() != address {
+            self.controller_address.replace(address.map(Rc::from));
+            self.session.reset_pace();
         }
-        leader.1 = is_own;
+        self.is_controller.set(is_this_node);
     }
 
-    /// The controller's address, if it is known, and whether it is this node.
-    pub(super) fn leader(&self) -> (Option<Rc<str>>, bool) {
-        self.leader.borrow().clone()
+    /// Whether Raft has elected this node.
+    pub(super) fn is_controller(&self) -> bool {
+        self.is_controller.get()
     }
 
-    /// Lets another node become the controller, if this one is. Returns once that has happened.
+    /// The controller's address, if it is known. The controller may be this node.
+    pub(super) fn controller_address(&self) -> Option<Rc<str>> {
+        self.controller_address.borrow().clone()
+    }
+
+    /// The controller's address, if the controller is known and is another node.
+    pub(super) fn remote_controller(&self) -> Option<Rc<str>> {
+        self.controller_address().filter(|_| !self.is_controller())
+    }
+
+    /// Hands the controller's role to another voter. Returns once this node is not the controller.
     pub async fn resign(&self) {
-        self.resigns.set(true);
-        self.controller.wake();
-        while let (_, true) = self.leader() {
-            sleep(LOOK_EVERY).await;
+        self.is_stopping.set(true);
+        self.commands.wake();
+        while self.is_controller() {
+            sleep(CHECK_EVERY).await;
         }
     }
 
-    /// Whether the cluster has removed this node since its metadata.
+    /// Asks the other members whether newer metadata than the local ones have removed this node.
     pub async fn was_removed(&self) -> bool {
         let (members, index) = {
             let image = self.image.borrow();
@@ -275,12 +296,13 @@ impl QuorumHandle {
         self.peers.has_ended(address)
     }
 
-    /// Whether the node stops, or a core is stuck. A controller never fences its own node.
-    pub(super) fn resigns(&self) -> bool {
-        self.resigns.get() || self.session.is_stuck(self.rules.session_timeout / 2)
+    /// Whether this node should hand the controller's role over, because it stops or a core is
+    /// stuck. A controller never fences its own node, so only a successor can move its partitions.
+    pub(super) fn should_resign(&self) -> bool {
+        self.is_stopping.get() || self.session.is_stuck(self.rules.session_timeout / 2)
     }
 
-    /// Keeps a message for the next look.
+    /// Queues a message again for the next iteration of the Raft loop.
     pub(super) fn put_back_message(&self, message: Buf) {
         self.inbox.push_message(message);
     }
@@ -299,7 +321,7 @@ impl QuorumHandle {
         self.publisher.push(Some(delta), answers);
     }
 
-    /// Sends an answer once the cores have absorbed everything before it.
+    /// Sends an answer once the cores have absorbed all deltas that were published before.
     pub(super) fn publish_answer(&self, answer: Rc<Slot<Decision>>, decision: Decision) {
         self.publisher.push(None, vec![(answer, decision)]);
     }
@@ -310,29 +332,30 @@ impl QuorumHandle {
     }
 
     /// Sends what was decided to the cores, for as long as the node runs.
-    pub async fn keep_publishing(self: Rc<Self>, cores: impl Publish) {
+    pub async fn run_publisher(self: Rc<Self>, cores: impl Publish) {
         self.publisher.run(cores).await;
     }
 
-    pub(super) fn hear(&self, heartbeat: Heartbeat) {
+    /// Queues a heartbeat for the Raft loop, unless its node is not registered.
+    pub(super) fn queue_heartbeat(&self, heartbeat: Heartbeat) {
         if self.image.borrow().registration(heartbeat.node).is_none() {
             return;
         }
         self.inbox.push_heartbeat(heartbeat);
-        self.controller.wake();
+        self.commands.wake();
     }
 
-    /// Where a node of Raft is. The metadata here may not name it, or have an old address.
+    /// The current address of a Raft node, even if the local metadata lack the node or its move.
     pub(super) fn address(&self, raft_id: u64) -> Option<String> {
         let image = self.image.borrow();
         match image.members().find(|one| one.raft_id == raft_id) {
-            Some(member) => Some(self.present_address(member)),
+            Some(member) => Some(self.current_address(member)),
             None => self.callers.address(raft_id, None),
         }
     }
 
-    /// Where a member is, by its own word if it has called lately.
-    pub(super) fn present_address(&self, member: &Member) -> String {
+    /// The current address of a member. An address that it gave recently overrides the metadata.
+    pub(super) fn current_address(&self, member: &Member) -> String {
         if member.raft_id == self.own.raft_id {
             return self.own.address.clone();
         }
@@ -340,7 +363,7 @@ impl QuorumHandle {
         address.expect("the metadata have one")
     }
 
-    /// Whether the metadata here have a member at this address.
+    /// Whether the local metadata have a member at this address.
     pub fn has_member_at(&self, address: &str) -> bool {
         self.image
             .borrow()
@@ -355,8 +378,8 @@ impl QuorumHandle {
             .is_some_and(|old| *old != self.own.address)
     }
 
-    /// Whether the metadata here have another address for this node.
-    pub(super) fn has_new_address(&self) -> bool {
+    /// Whether the local metadata still have an old address for this node.
+    pub(super) fn has_stale_address(&self) -> bool {
         let image = self.image.borrow();
         let mut members = image.members();
         members.any(|one| one.raft_id == self.own.raft_id && one.address != self.own.address)

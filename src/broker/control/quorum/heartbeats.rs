@@ -1,4 +1,4 @@
-//! A node shows the controller that it is there, and gets its lease in return.
+//! The heartbeat that a node sends to the controller, and the lease that the node gets in return.
 
 use std::future::Future;
 use std::sync::Arc;
@@ -8,10 +8,10 @@ use streambus_metadata::codec::{Bytes, put_many};
 use streambus_metadata::{MetadataIndex, NodeId};
 use streambus_rules::lease::Lease;
 
-/// The cores of a node.
+/// The cores of a node, as the receivers of its lease.
 pub trait Leaseholder {
-    /// Gives every core the lease. Once all have it, returns how long a commit takes on the slowest
-    /// lane. With several disks, that of the fastest disk counts.
+    /// Gives every core the lease. Once all cores have it, returns the latency of a synced write on
+    /// the slowest lane. With several disks, only the fastest disk counts.
     fn renew(
         &self,
         lease: Lease,
@@ -24,9 +24,9 @@ pub trait Leaseholder {
 pub struct QuorumState {
     /// The controller.
     pub controller: NodeId,
-    /// Its term.
+    /// The controller's Raft term.
     pub term: u64,
-    /// The last entry that each voter and observer has.
+    /// The index of the last entry in the log of each voter and observer.
     pub log_ends: Vec<(NodeId, MetadataIndex)>,
 }
 
@@ -53,22 +53,24 @@ impl QuorumState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Heartbeat {
     pub(super) node: NodeId,
-    /// The broker epoch of its latest registration.
+    /// The broker epoch of the node's latest registration.
     pub(super) broker_epoch: u64,
     /// The node has no data of topics that were deleted before this index.
     pub(super) dropped_before: MetadataIndex,
-    /// When it was sent, on the node's clock.
+    /// When the heartbeat was sent, on the node's clock.
     pub(super) sent: Duration,
-    /// How long a commit takes on its slowest lane. Forever if its disk is full.
+    /// The latency of a synced write on the node's slowest lane. `Duration::MAX` means a full disk.
     pub(super) commit_time: Duration,
 }
 
-/// The controller's answer. See [`streambus_rules::lease`].
+/// The controller's answer to a heartbeat. See [`streambus_rules::lease`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Grant {
-    /// The broker epoch in the heartbeat. After its machine restarts, a node has another clock.
+    /// The broker epoch in the heartbeat. A grant for an earlier broker epoch is void, because a
+    /// reboot resets the node's clock.
     pub(super) broker_epoch: u64,
-    /// The last delta that the controller had decided.
+    /// The last delta that the controller had decided. The lease holds once the node has absorbed
+    /// it.
     pub(super) index: MetadataIndex,
     /// The end of the lease, on the node's clock.
     pub(super) until: Duration,

@@ -1,8 +1,12 @@
 //! Checks that what another node sends continues the metadata of this one.
 //!
-//! Voters that are restored from older backups may elect a controller without a newer node. The
-//! history of the metadata splits then. Both branches may even use the same terms, so Raft takes
-//! different entries for equal ones. Therefore the bytes of entries are compared too.
+//! Raft assumes that two entries with the same index and term are equal. Backups can break that:
+//!
+//! 1. The voters A, B and C commit entry 10 in term 3.
+//! 2. B and C are restored from backups that end at entry 9, in term 2.
+//! 3. B and C elect a controller without A. Its term is 3 again, and it writes another entry 10.
+//!
+//! The history has split, and Raft cannot see that. So this module compares the entries' bytes too.
 //!
 //! From cluster version 2 on, a candidate and a controller that probes a node send **fingerprints**
 //! of their last entries in the context of Raft's message:
@@ -15,8 +19,9 @@ use std::collections::BTreeSet;
 
 use raft::eraftpb::{Entry, Message, MessageType, Snapshot};
 use raft::{GetEntriesContext, ProgressState, Raft};
-use streambus_metadata::{Image, Member, MetadataIndex, RecordError, SECOND_VERSION};
+use streambus_metadata::{Image, MetadataIndex, RecordError, SECOND_VERSION};
 
+use super::raft_ids;
 use super::store::Store;
 
 /// The first byte of a context with fingerprints. Raft's own contexts begin with a letter.
@@ -24,10 +29,10 @@ const FINGERPRINTS: u8 = 1;
 /// The most entries with fingerprints in one message: 4 KiB.
 const FINGERPRINTS_MAX: u64 = 1_024;
 
-/// Why a message of another node is not taken.
+/// Why a message of another node is rejected.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub(super) enum HistoryFault {
-    /// No correct node sends it. It is dropped.
+    /// No correct node sends such a message. The message is dropped, and the node continues.
     #[error("the message is malformed")]
     Malformed,
     #[error(
@@ -43,11 +48,12 @@ pub(super) enum HistoryFault {
 }
 
 impl HistoryFault {
-    fn at(index: u64) -> HistoryFault {
+    fn split_at(index: u64) -> HistoryFault {
         HistoryFault::Split(format!("entry {index} differs"))
     }
 
-    fn of(index: u64, error: RecordError) -> HistoryFault {
+    /// The fault for an entry or a snapshot that the image cannot absorb.
+    fn from_record_error(index: u64, error: RecordError) -> HistoryFault {
         match error {
             RecordError::UnknownType(_) => HistoryFault::Unknown(error),
             RecordError::Malformed { .. } => HistoryFault::Malformed,
@@ -56,16 +62,18 @@ impl HistoryFault {
     }
 }
 
-/// See the module.
+/// Validates incoming entries by applying them to a scratch image.
 #[derive(Default)]
 pub(super) struct History {
-    /// The image after the last checked entry, committed or not, and the term of that entry.
+    /// The scratch image after the last checked entry, committed or not, and that entry's term.
     newest: Option<(Box<Image>, u64)>,
 }
 
 impl History {
-    /// Checks entries or a snapshot. Returns the last index that this node may confirm, or `None`
-    /// if the message can't be checked now. The controller sends it again then.
+    /// Checks entries or a snapshot. Returns the last index that this node may acknowledge.
+    ///
+    /// Returns `None` while an earlier snapshot waits to be installed. The controller then sends
+    /// the message again.
     pub(super) fn check(
         &mut self,
         raft: &Raft<Store>,
@@ -81,14 +89,14 @@ impl History {
         let last = last_index(message).ok_or(HistoryFault::Malformed)?;
         let log = &raft.raft_log;
         let continues = log.match_term(message.index, message.log_term);
-        // Raft takes all entries before a matching one for equal.
+        // If the entry before the new ones matches, Raft assumes that all earlier entries match.
         let equal_until = if continues {
             message.index
         } else {
             log.committed
         };
         if let Some(index) = first_difference(raft, message, equal_until) {
-            return Err(HistoryFault::at(index));
+            return Err(HistoryFault::split_at(index));
         }
         for entry in &message.entries {
             let own = raft.store().entry(entry.index);
@@ -96,7 +104,7 @@ impl History {
                 entry.index <= log.persisted && own.id.term == entry.term && own.data != *entry.data
             });
             if has_other_data || replaces_committed(raft, entry.index, entry.term) {
-                return Err(HistoryFault::at(entry.index));
+                return Err(HistoryFault::split_at(entry.index));
             }
         }
         if continues && message.index >= log.committed {
@@ -107,7 +115,7 @@ impl History {
         Ok(Some(last))
     }
 
-    /// Checks that the image can absorb these entries, after those that the log has before them.
+    /// Checks that new entries apply cleanly on top of the log's entries before them.
     fn check_new(&mut self, raft: &Raft<Store>, entries: &[Entry]) -> Result<(), HistoryFault> {
         let (Some(first), Some(last)) = (entries.first(), entries.last()) else {
             return Ok(());
@@ -126,7 +134,7 @@ impl History {
         let stored = stored.expect("the log has all entries after the last applied one");
         for Entry { index, data, .. } in stored.iter().chain(entries) {
             let restored = image.restore(MetadataIndex(*index), data);
-            restored.map_err(|error| HistoryFault::of(*index, error))?;
+            restored.map_err(|error| HistoryFault::from_record_error(*index, error))?;
             check_members(&image)?;
         }
         self.newest = Some((image, last.term));
@@ -134,11 +142,11 @@ impl History {
     }
 }
 
-/// The index of a message's last entry. `None` unless its entries follow each other.
+/// The index of a message's last entry. `None` if the indexes have a gap, or a term is impossible.
 fn last_index(message: &Message) -> Option<u64> {
     let mut index = message.index;
     let mut term = message.log_term;
-    // Raft finds term 0 at every index that it does not have.
+    // Raft reports term 0 for every index that it lacks, so term 0 would match any such index.
     if (index == 0) != (term == 0) {
         return None;
     }
@@ -146,19 +154,21 @@ fn last_index(message: &Message) -> Option<u64> {
         if Some(entry.index) != index.checked_add(1) || entry.term < term.max(1) {
             return None;
         }
-        (index, term) = (entry.index, entry.term);
+        index = entry.index;
+        term = entry.term;
     }
     (term <= message.term).then_some(index)
 }
 
+/// Checks that a snapshot is readable and continues this node's history. `term` is the sender's.
 fn check_snapshot(raft: &Raft<Store>, snapshot: &Snapshot, term: u64) -> Result<(), HistoryFault> {
     let at = snapshot.get_metadata();
-    // No cluster makes half of all indexes. So the next ones do not overflow.
+    // No real cluster uses half of all indexes. The bound keeps later indexes from overflowing.
     if !(1..u64::MAX / 2).contains(&at.index) || !(1..=term).contains(&at.term) {
         return Err(HistoryFault::Malformed);
     }
     if replaces_committed(raft, at.index, at.term) {
-        return Err(HistoryFault::at(at.index));
+        return Err(HistoryFault::split_at(at.index));
     }
     if at.index <= raft.raft_log.committed {
         return Ok(());
@@ -170,17 +180,15 @@ fn check_snapshot(raft: &Raft<Store>, snapshot: &Snapshot, term: u64) -> Result<
         RecordError::Malformed { .. } | RecordError::Misfit(_) => HistoryFault::Malformed,
     })?;
     check_members(&newer)?;
-    let are =
-        |members: &[Member], numbers: &[u64]| members.iter().map(|one| &one.raft_id).eq(numbers);
     let named = at.get_conf_state();
-    if !are(newer.voters(), &named.voters) || !are(newer.observers(), &named.learners) {
+    if raft_ids(newer.voters()) != named.voters || raft_ids(newer.observers()) != named.learners {
         return Err(HistoryFault::Malformed);
     }
     let follows = raft.store().image().leads_to(&newer);
-    follows.map_err(|error| HistoryFault::of(at.index, error))
+    follows.map_err(|error| HistoryFault::from_record_error(at.index, error))
 }
 
-/// Checks that Raft can count the votes of an image's members.
+/// Checks that an image has a voter, and that its members have distinct, valid Raft ids.
 fn check_members(image: &Image) -> Result<(), HistoryFault> {
     let mut numbers = BTreeSet::from([raft::INVALID_ID]);
     let are_distinct = image.members().all(|one| numbers.insert(one.raft_id));
@@ -195,8 +203,8 @@ fn replaces_committed(raft: &Raft<Store>, index: u64, term: u64) -> bool {
     index <= log.committed && log.term(index).is_ok_and(|own| own != 0 && own != term)
 }
 
-/// Whether a candidate lacks an entry that is committed here. One of another history may have the
-/// higher term, and Raft would vote for it.
+/// Whether a candidate lacks an entry that this node has committed. A candidate with another
+/// history may have the higher term, and Raft would then vote for it.
 pub(super) fn lacks_committed(raft: &Raft<Store>, request: &Message) -> bool {
     let committed = raft.raft_log.committed;
     request.index < committed || first_difference(raft, request, committed).is_some()
@@ -218,6 +226,7 @@ fn first_difference(raft: &Raft<Store>, message: &Message, until: u64) -> Option
     differing.map(|(index, _)| index).min()
 }
 
+/// The CRC-32 of an entry's term and data. `None` if the entry is not in memory.
 fn fingerprint(store: &Store, index: u64) -> Option<[u8; 4]> {
     let entry = store.entry(index)?;
     let mut hasher = crc32fast::Hasher::new();

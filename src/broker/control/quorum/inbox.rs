@@ -1,4 +1,4 @@
-//! What other nodes have sent, until this node's part in Raft takes it.
+//! Queues what other nodes have sent, until the Raft loop takes it.
 
 use std::cell::RefCell;
 
@@ -6,19 +6,19 @@ use streambus_shards::Buf;
 
 use super::heartbeats::Heartbeat;
 
-/// The most messages that wait for Raft. It sends again what was dropped.
+/// The most messages that wait for Raft. Further ones are dropped, and their sender retries.
 const MESSAGES_MAX: usize = 4_096;
 
-/// Messages of Raft, and heartbeats.
+/// The received Raft messages and node heartbeats.
 #[derive(Default)]
 pub(super) struct Inbox {
     messages: RefCell<Vec<Buf>>,
-    /// The heartbeats since the last look.
+    /// At most one heartbeat of each node.
     heard: RefCell<Vec<Heartbeat>>,
 }
 
 impl Inbox {
-    /// Keeps a message of Raft for the next look, unless too many wait.
+    /// Queues a Raft message, or drops it if the queue is full.
     pub(super) fn push_message(&self, message: Buf) {
         let mut messages = self.messages.borrow_mut();
         if messages.len() < MESSAGES_MAX {

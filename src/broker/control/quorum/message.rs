@@ -1,5 +1,5 @@
-//! The bytes of Raft's messages. They do not use protobuf, because its decoder recurses into
-//! unknown fields as deep as the bytes say, and these bytes come from the network.
+//! The wire format of Raft's messages. The format is not protobuf, because that decoder recurses
+//! into unknown fields without a limit, and these bytes come from the network.
 
 use raft::eraftpb::{ConfState, Entry, Message, MessageType, Snapshot};
 use streambus_metadata::codec::{Bytes, put_bytes, put_many, put_option};
@@ -63,7 +63,7 @@ pub(super) fn encode(message: &Message) -> Option<Vec<u8>> {
     Some(out)
 }
 
-/// Decodes a message. `None` if the bytes are not one.
+/// Decodes a message. `None` if the bytes are malformed.
 pub(super) fn decode(bytes: &[u8]) -> Option<Message> {
     let mut bytes = Bytes(bytes);
     let first = bytes.u8()?;
@@ -86,15 +86,15 @@ pub(super) fn decode(bytes: &[u8]) -> Option<Message> {
     }
     message.reject = bytes.bool()?;
     message.context = bytes.bytes()?.to_vec().into();
-    message.set_entries(bytes.many(entry)?.into());
-    if let Some(snapshot) = bytes.option(snapshot)? {
+    message.set_entries(bytes.many(take_entry)?.into());
+    if let Some(snapshot) = bytes.option(take_snapshot)? {
         message.set_snapshot(snapshot);
     }
     bytes.end()?;
     Some(message)
 }
 
-fn entry(bytes: &mut Bytes<'_>) -> Option<Entry> {
+fn take_entry(bytes: &mut Bytes<'_>) -> Option<Entry> {
     Some(Entry {
         term: bytes.u64()?,
         index: bytes.u64()?,
@@ -103,7 +103,7 @@ fn entry(bytes: &mut Bytes<'_>) -> Option<Entry> {
     })
 }
 
-fn snapshot(bytes: &mut Bytes<'_>) -> Option<Snapshot> {
+fn take_snapshot(bytes: &mut Bytes<'_>) -> Option<Snapshot> {
     let mut snapshot = Snapshot::default();
     let at = snapshot.mut_metadata();
     at.term = bytes.u64()?;

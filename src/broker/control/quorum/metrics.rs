@@ -9,18 +9,19 @@ use streambus_metadata::{Change, Delta, Image, MetadataIndex, NodeId};
 use streambus_shards::{Instant, now};
 use streambus_telemetry::{QuorumMetrics, Registry};
 
+use super::events::lacks_any;
 use super::store::Store;
 
 /// The least time between two counts of the partitions.
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 
-/// The handles, and what they already include.
+/// Updates the quorum's metrics, and remembers what they already count.
 pub(super) struct QuorumReport {
     metrics: QuorumMetrics,
     node: NodeId,
     /// The last term whose controller this node has seen.
     elected_term: u64,
-    /// The image whose partitions were counted last.
+    /// The index of the image whose partitions were counted last.
     counted: Option<MetadataIndex>,
     next_count: Instant,
 }
@@ -30,8 +31,10 @@ fn float(value: u64) -> f64 {
     value as f64
 }
 
-/// Counts the offline partitions that cache, or did at their crash. While the last complete replica
-/// is away, no record says that they wait, because only that replica knows of its crash.
+/// Counts the offline partitions that use `write.caching`, or used it when their replicas crashed.
+///
+/// `AwaitedLogs` alone would miss some. Only a replica knows that it has crashed, so the table has
+/// no entry while the last complete replica is still down.
 fn awaiting_replicas(image: &Image) -> u64 {
     let awaited = image.table::<AwaitedLogs>();
     let mut count = 0;
@@ -56,8 +59,8 @@ impl QuorumReport {
         }
     }
 
-    /// Shows the state of Raft. Called with each tick.
-    pub(super) fn raft(&mut self, raft: &Raft<Store>) {
+    /// Updates the metrics of Raft. Called at each tick.
+    pub(super) fn record_raft_state(&mut self, raft: &Raft<Store>) {
         let metrics = &self.metrics;
         metrics
             .controller
@@ -71,11 +74,12 @@ impl QuorumReport {
     }
 
     /// Counts the partitions, if the image has changed and a count is due.
-    pub(super) fn partitions(&mut self, image: &Image) {
+    pub(super) fn count_partitions_if_due(&mut self, image: &Image) {
         if self.counted == Some(image.index()) || now() < self.next_count {
             return;
         }
-        (self.counted, self.next_count) = (Some(image.index()), now() + COUNT_EVERY);
+        self.counted = Some(image.index());
+        self.next_count = now() + COUNT_EVERY;
         let mut offline = 0;
         let mut out_of_sync = 0;
         for place in image.topics().flat_map(|topic| &topic.partitions) {
@@ -96,8 +100,7 @@ impl QuorumReport {
 
     /// Counts the changes of a committed delta. `before` is the image that it changes. Only the
     /// leader of a partition counts, so that the sum over all nodes has each change once.
-    pub(super) fn changes(&self, before: &Image, delta: &Delta) {
-        let lacks = |one: &[NodeId], other: &[NodeId]| other.iter().any(|node| !one.contains(node));
+    pub(super) fn count_changes(&self, before: &Image, delta: &Delta) {
         for change in &delta.changes {
             if let Change::PartitionChanged { id, index, place } = change
                 && place.leader == self.node
@@ -108,8 +111,14 @@ impl QuorumReport {
                 let metrics = &self.metrics;
                 for (counter, has_happened) in [
                     (&metrics.leader_changes, old.leader != place.leader),
-                    (&metrics.isr_shrinks, lacks(&place.in_sync, &old.in_sync)),
-                    (&metrics.isr_expansions, lacks(&old.in_sync, &place.in_sync)),
+                    (
+                        &metrics.isr_shrinks,
+                        lacks_any(&place.in_sync, &old.in_sync),
+                    ),
+                    (
+                        &metrics.isr_expansions,
+                        lacks_any(&old.in_sync, &place.in_sync),
+                    ),
                 ] {
                     counter.increment(has_happened.into());
                 }

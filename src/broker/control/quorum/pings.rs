@@ -1,5 +1,5 @@
-//! Each node pings all others in service. It tells the controller whom it does not reach, and its
-//! health what is slow. This needs cluster version 4.
+//! Each node pings all other nodes in service. It reports unreachable nodes to the controller, and
+//! slow disks and links to its own health. This needs cluster version 4.
 //!
 //! A ping travels on the connection of its sender, and the answer on that of the other node. So
 //! both nodes notice a link that works in one direction only.
@@ -20,14 +20,14 @@ use super::QuorumHandle;
 use super::heartbeats::micros;
 use super::serving::{PING, PONG};
 
-/// A ping, and its answer.
+/// The body of a `PING` frame, and of the `PONG` frame that answers it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Ping {
-    /// Who sends the frame.
+    /// The sender of this frame.
     node: NodeId,
-    /// When the ping was sent, on the clock of its sender.
+    /// When the `PING` was sent, on the clock of the pinging node. The `PONG` repeats the value.
     sent: Duration,
-    /// How long a commit takes on the node that sends the frame.
+    /// The latency of a synced write on the sender of this frame.
     commit_time: Duration,
 }
 
@@ -47,13 +47,13 @@ impl Ping {
 }
 
 impl QuorumHandle {
-    /// Pings and reports, for as long as the node runs.
-    pub async fn keep_pinging(self: Rc<Self>, health: Arc<Health>) {
+    /// Pings the other nodes, and reports changes of the unreachable ones. Never returns.
+    pub async fn run_pings(self: Rc<Self>, health: Arc<Health>) {
         let pinging = async {
             loop {
                 sleep(PING_EVERY).await;
                 self.ping_all();
-                self.show_links(&health);
+                self.report_links(&health);
             }
         };
         let reporting = async {
@@ -62,7 +62,7 @@ impl QuorumHandle {
                 let node = self.own.node;
                 let unreached = self.links.borrow().unreached();
                 if self.image.borrow().unreached_by(node) != unreached && self.session.has_lease() {
-                    // After a refusal, the next look reports again.
+                    // After a refusal, the next iteration reports again.
                     let _ = self.submit(ReportLinks { node, unreached }.into()).await;
                 }
             }
@@ -76,7 +76,7 @@ impl QuorumHandle {
         let others = image.members().map(|member| member.node);
         let others = others.filter(|it| is_on && *it != self.own.node && image.serves(*it));
         let others: Vec<NodeId> = others.collect();
-        // Without a controller the metadata are old, so what was known stays.
+        // Without a controller the metadata are stale, so the links keep their last known state.
         if is_on {
             let commit_time = self.session.commit_time();
             self.links.borrow_mut().ping(&others, commit_time);
@@ -86,7 +86,7 @@ impl QuorumHandle {
         }
     }
 
-    /// Sends a ping, or the answer to one.
+    /// Sends a frame of the `kind` `PING` or `PONG`.
     pub(super) fn send_ping(&self, to: NodeId, kind: u8, sent: Duration) {
         let ping = Ping {
             node: self.own.node,
@@ -94,13 +94,13 @@ impl QuorumHandle {
             commit_time: self.session.commit_time(),
         };
         if let Some(member) = self.image.borrow().members().find(|one| one.node == to) {
-            let address = self.present_address(member);
+            let address = self.current_address(member);
             self.peers.send(&address, kind, ping.encode());
         }
     }
 
-    /// Takes a frame of either kind.
-    pub(super) fn take_ping(&self, kind: u8, ping: Ping) {
+    /// Answers a `PING`, or records the round trip of a `PONG`.
+    pub(super) fn handle_ping(&self, kind: u8, ping: Ping) {
         if kind == PING {
             return self.send_ping(ping.node, PONG, ping.sent);
         }
@@ -109,7 +109,8 @@ impl QuorumHandle {
         links.answered(ping.node, round_trip, ping.commit_time);
     }
 
-    fn show_links(&self, health: &Health) {
+    /// Publishes broken and slow links in the node's health, and logs what has changed.
+    fn report_links(&self, health: &Health) {
         let in_words = |outlier| match outlier {
             Outlier::Disk(time) => format!("its disk adds {} ms to a commit", time.as_millis()),
             Outlier::Link(NodeId(node), time) => {

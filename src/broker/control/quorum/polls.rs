@@ -1,4 +1,7 @@
-//! When the controller closes the polls of unclean elections.
+//! Decides when the controller closes the poll of an unclean election.
+//!
+//! Before an unclean election, the controller polls the replicas for the ends of their logs.
+//! Closing the poll elects the best log among the answers.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -11,24 +14,27 @@ use streambus_shards::{Instant, now};
 
 /// How long a replica in service may take to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(3);
-const LOOK_EVERY: Duration = Duration::from_millis(50);
+/// The least time between two checks of the open polls.
+const CHECK_EVERY: Duration = Duration::from_millis(50);
 
-/// The open polls, and since when this controller knows them.
+/// The polls that still collect answers.
 pub(super) struct OpenPolls {
+    /// When this controller first saw the poll of each partition.
     since: BTreeMap<PartitionKey, Instant>,
-    looked: Instant,
+    checked_at: Instant,
 }
 
 impl OpenPolls {
     pub(super) fn of(image: &Image) -> OpenPolls {
         OpenPolls {
             since: LogPoll::open(image).map(|key| (key, now())).collect(),
-            looked: now(),
+            checked_at: now(),
         }
     }
 
-    /// Follows a delta that the image has absorbed, and logs what elections have given up.
-    pub(super) fn absorbed(&mut self, image: &Image, delta: &Delta) {
+    /// Tracks the polls that a delta opens or closes, and logs the outcome of each election.
+    /// `image` has already absorbed the delta.
+    pub(super) fn track_delta(&mut self, image: &Image, delta: &Delta) {
         for edit in delta.edits::<LogPoll>() {
             let key = edit.key;
             let poll = edit.record.as_ref();
@@ -47,12 +53,12 @@ impl OpenPolls {
         }
     }
 
-    /// The command that closes those which have all answers, or have waited long enough.
-    pub(super) fn due(&mut self, image: &Image) -> Option<Command> {
-        if self.since.is_empty() || self.looked.elapsed() < LOOK_EVERY {
+    /// The command that closes the polls which have all answers, or have waited long enough.
+    pub(super) fn close_command(&mut self, image: &Image) -> Option<Command> {
+        if self.since.is_empty() || self.checked_at.elapsed() < CHECK_EVERY {
             return None;
         }
-        self.looked = now();
+        self.checked_at = now();
         let due = self.since.iter().filter(|(key, since)| {
             since.elapsed() >= ANSWER_WITHIN || !LogPoll::waits(image, **key)
         });

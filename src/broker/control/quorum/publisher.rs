@@ -32,7 +32,7 @@ pub(super) struct Publisher {
 }
 
 impl Publisher {
-    /// Begins with an index that all cores have.
+    /// Creates an empty queue. All cores must already have absorbed the delta `absorbed`.
     pub(super) fn new(absorbed: MetadataIndex) -> Publisher {
         Publisher {
             published: RefCell::default(),
@@ -47,7 +47,7 @@ impl Publisher {
         self.absorbed.get()
     }
 
-    /// Queues a delta, and answers that follow everything queued so far.
+    /// Queues a delta. The answers are sent once the cores have absorbed it and all earlier deltas.
     pub(super) fn push(&self, delta: Option<Arc<Delta>>, answers: DueAnswers) {
         self.published
             .borrow_mut()
@@ -68,10 +68,10 @@ impl Publisher {
     /// Sends what was decided to the cores, for as long as the node runs.
     pub(super) async fn run(&self, cores: impl Publish) {
         loop {
-            let came = self.was_published.notified();
+            let was_published = self.was_published.notified();
             let published = self.published.take();
             if published.is_empty() {
-                came.await;
+                was_published.await;
                 continue;
             }
             let deltas = published.iter().filter_map(|one| one.delta.clone());
@@ -88,7 +88,7 @@ impl Publisher {
     }
 
     /// Resolves when all cores have absorbed this index.
-    pub(super) async fn absorbs(&self, index: MetadataIndex) {
+    pub(super) async fn wait_until_absorbed(&self, index: MetadataIndex) {
         loop {
             let moved = self.was_absorbed.notified();
             if self.absorbed.get() >= index {

@@ -1,9 +1,9 @@
-//! A node that starts waits until the other running nodes reach it by its name.
+//! A starting node waits until the other running nodes can connect to it by its host name.
 //!
-//! A new Pod has a new address, and each node's DNS learns it at another time. Followers call their
-//! leader, so a node that leads too early can't commit. And the next step of a rolling restart may
-//! leave only voters that can't call each other. A node registers after this wait, so until then it
-//! gets no leadership and is not ready.
+//! A new Pod has a new IP address, and each node's DNS learns that address at another time.
+//! Followers connect to their leader, so a node that leads too early can't commit. And the next
+//! step of a rolling restart may leave only voters that can't connect to each other. A node
+//! registers after this wait, so until then it leads no partition and is not ready.
 
 use std::net::SocketAddr;
 use std::rc::Rc;
@@ -15,30 +15,31 @@ use streambus_shards::{Buf, now, sleep, spawn, timeout};
 use streambus_telemetry::Health;
 
 use super::QuorumHandle;
-use crate::founding::ask_member;
+use crate::founding::ask_for_known_cluster;
 
-/// The kind of the question, which has the caller's number in Raft, and of the answer: one byte,
-/// which is 0 if the call back has failed.
+/// The frame kind of a request to connect back, and of its response. The request has the sender's
+/// Raft id. The response is one byte, which is 0 if the connection back has failed.
 pub(super) const CALL_BACK: u8 = 250;
 /// Twice the time for which the DNS of Kubernetes caches an address.
 const WAIT_MAX: Duration = Duration::from_mins(1);
 const ASK_EVERY: Duration = Duration::from_millis(500);
 
-/// Whether `HOST:PORT` may lead elsewhere after a restart.
+/// Whether `HOST:PORT` may resolve to another IP address after a restart.
 fn depends_on_dns(address: &str) -> bool {
     address.parse::<SocketAddr>().is_err() && !address.starts_with("localhost:")
 }
 
 impl QuorumHandle {
-    /// See the module. Call it with current metadata.
+    /// Waits until no running node reports that it cannot connect to this one, or a minute has
+    /// passed. Call this only once the local metadata are current.
     pub async fn wait_until_reached(self: &Rc<Self>, health: &Health) {
         if !depends_on_dns(&self.own.address) || self.image.borrow().version() < THIRD_VERSION {
             return;
         }
         let began = now();
         let mut logged = String::new();
-        while !self.has_left() && !self.holds_up_partitions() {
-            let nodes = self.nodes_without_a_way_here().await.join(", ");
+        while !self.has_ended_session() && !self.waiting_blocks_partitions() {
+            let nodes = self.nodes_that_cannot_connect().await.join(", ");
             if nodes.is_empty() {
                 break;
             }
@@ -62,20 +63,22 @@ impl QuorumHandle {
         health.set_unreached(false);
     }
 
-    /// A controller never fences its own node, so nobody would take over from its last start.
-    fn holds_up_partitions(&self) -> bool {
-        self.leader().1 && self.image.borrow().serves(self.own.node)
+    /// Whether waiting would keep partitions offline. That happens if this node is the controller,
+    /// and its previous process still counts as in service: a controller never fences its own node.
+    fn waiting_blocks_partitions(&self) -> bool {
+        self.is_controller() && self.image.borrow().serves(self.own.node)
     }
 
-    /// The addresses of those that say so. A node that does not answer holds up nothing.
-    async fn nodes_without_a_way_here(self: &Rc<Self>) -> Vec<String> {
+    /// The addresses of the nodes that report that they cannot connect to this one. Nodes that do
+    /// not answer are left out.
+    async fn nodes_that_cannot_connect(self: &Rc<Self>) -> Vec<String> {
         let asking: Vec<_> = {
             let image = self.image.borrow();
             let others = image
                 .members()
                 .filter(|one| one.node != self.own.node && image.serves(one.node));
             others
-                .map(|one| spawn(Rc::clone(self).objection_of(self.present_address(one))))
+                .map(|one| spawn(Rc::clone(self).request_call_back(self.current_address(one))))
                 .collect()
         };
         let mut addresses = Vec::new();
@@ -85,7 +88,9 @@ impl QuorumHandle {
         addresses
     }
 
-    async fn objection_of(self: Rc<Self>, address: String) -> Option<String> {
+    /// Asks the node at `address` to connect back. Returns `address` if that node reports a
+    /// failure.
+    async fn request_call_back(self: Rc<Self>, address: String) -> Option<String> {
         let stream = self.network().connect(&address).await.ok()?;
         let own = Buf::from(self.own.raft_id.to_le_bytes().to_vec());
         send_frame(&stream, CALL_BACK, &[own]).await.ok()?;
@@ -93,15 +98,17 @@ impl QuorumHandle {
         (answer.body.first() == Some(&0)).then_some(address)
     }
 
-    /// Calls the member that has asked, at the address that this node has for it.
+    /// Serves a `CALL_BACK` request: connects to its sender's known address, and reports the
+    /// result.
     pub(super) async fn call_back(&self, stream: &PeerStream, question: &[u8]) {
         let raft_id = question.try_into().ok().map(u64::from_le_bytes);
         let Some(address) = raft_id.and_then(|id| self.address(id)) else {
             return;
         };
-        // An old address may swallow the call, and the caller gives up after its own silence.
+        // Connecting to a stale address may hang. The response must come before the sender gives
+        // up.
         let within = stream.timeouts().silence / 2;
-        let known = timeout(within, ask_member(self.network(), &address)).await;
+        let known = timeout(within, ask_for_known_cluster(self.network(), &address)).await;
         let is_reached =
             matches!(known, Ok(Some(known)) if known.cluster_id == self.own.cluster_id);
         // A node that went away needs no answer.

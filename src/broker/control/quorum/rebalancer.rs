@@ -1,5 +1,7 @@
-//! Moves replicas unasked: after a node has joined or has got lanes, at an interval, or to heal.
-//! The controller asks for the next commands every few seconds. The metadata says whether a join
+//! Starts reassignments automatically: after a node has joined or has gained lanes, at an interval,
+//! or to replace a dead node or disk.
+//!
+//! The controller asks for the next commands every few seconds. The metadata record whether a join
 //! has made a rebalance due, so a new controller plans again.
 
 mod healing;
@@ -22,30 +24,37 @@ use crate::usage::ClusterUsage;
 use healing::Healer;
 use layout::ImageLayout;
 
-/// How long the nodes must stay the same. Nodes that are started together then get one plan.
+/// How long the set of nodes must stay unchanged before a plan is made. Nodes that are started
+/// together then share one plan.
 const SETTLES_WITHIN: Duration = Duration::from_secs(10);
 /// The most partitions that are copied at a time. They share the throttle, and each must be copied
 /// faster than it is written.
 const MOVING_MAX: usize = 32;
 /// The most reassignments that begin at once. Many only change the order of replicas.
-const BEGINNING_MAX: usize = 200;
-/// The most steps of one plan. Raft waits while it is made.
+const STARTING_MAX: usize = 200;
+/// The most steps of one plan. The Raft loop is blocked while a plan is made.
 const STEPS_MAX: usize = 2_000;
 
-/// See the module.
+/// Plans reassignments, and starts them a few at a time. Times are since the start of the node.
 #[derive(Default)]
 pub struct Rebalancer {
-    /// The nodes that take work, and since when they are the same.
-    steady: Option<(Vec<NodeId>, Duration)>,
-    /// What is left of the plan.
+    /// `None` while a node is down or is being drained.
+    steady: Option<SteadyNodes>,
+    /// The reassignments of the plan that have not started yet.
     waiting: VecDeque<PlannedReassignment>,
-    /// When the interval began.
+    /// When the current `cluster.rebalance_interval_ms` began.
     rests_since: Option<Duration>,
     healer: Healer,
-    /// Whether the next look may plan, and needs [`Rebalancer::usage`] for that.
+    /// Whether the caller should set [`Rebalancer::usage`], because the next call may make a plan.
     pub wants_usage: bool,
-    /// What the nodes have answered since the last look.
+    /// The disk usage that the nodes have reported since the last call of [`Rebalancer::next`].
     pub usage: Option<ClusterUsage>,
+}
+
+/// The nodes that accept replicas, and since when that set is unchanged.
+struct SteadyNodes {
+    nodes: Vec<NodeId>,
+    since: Duration,
 }
 
 struct PlannedReassignment {
@@ -59,7 +68,7 @@ fn unless_zero(ms: i64) -> Option<Duration> {
 }
 
 impl Rebalancer {
-    /// The commands to decide now, in order. After one that is not decided, drop the others.
+    /// The commands to decide now, in order. If one is deferred, the caller drops the rest.
     pub fn next(&mut self, image: &Image, file: &NodeFile, now: Duration) -> Vec<Command> {
         let state = image.auto_rebalance().cloned().unwrap_or_default();
         let settings: ClusterConfig = file.layers(image).resolve();
@@ -73,15 +82,16 @@ impl Rebalancer {
             .retain(|&(topic, index)| is_moving(image, PartitionKey { topic, index }));
         self.wants_usage = false;
         let heal_after = unless_zero(settings.heal_after_ms).filter(|_| weighs);
-        let mut commands = self.heal(image, heal_after, usage.as_ref(), (&mut note.moving, now));
-        commands.extend(heal_after.and_then(|_| self.healer.vote(image, file.node)));
+        let mut commands = self.heal(image, heal_after, usage.as_ref(), &mut note.moving, now);
+        commands.extend(heal_after.and_then(|_| self.healer.next_vote_command(image, file.node)));
         let interval = unless_zero(settings.rebalance_interval_ms).filter(|_| weighs);
         self.rests_since = interval.and(self.rests_since.or(Some(now)));
         let is_time = interval
             .zip(self.rests_since)
             .is_some_and(|(it, since)| now >= since + it);
         if !note.is_due && !is_time {
-            (self.steady, self.waiting) = (None, VecDeque::new());
+            self.steady = None;
+            self.waiting = VecDeque::new();
         } else if self.is_steady(image, now) && commands.is_empty() {
             let is_idle = self.waiting.is_empty()
                 && image.reassignments().len() == 0
@@ -92,63 +102,77 @@ impl Rebalancer {
                 && (usage.is_some() || !weighs)
                 && !self.plan(image, usage.as_ref(), note.is_due)
             {
-                (note.is_due, self.rests_since) = (false, None);
+                // The plan is empty, so the rebalance is complete.
+                note.is_due = false;
+                self.rests_since = None;
             }
-            commands = begin(image, &mut self.waiting, &mut note.moving, |key, place| {
-                is_complete(place) && !is_moving(image, key)
-            });
+            commands =
+                start_reassignments(image, &mut self.waiting, &mut note.moving, |key, place| {
+                    has_full_isr(place) && !is_moving(image, key)
+                });
         }
         self.wants_usage |=
             weighs && (note.is_due || is_time) && self.waiting.is_empty() && self.steady.is_some();
         if (note.is_due, &note.moving) != (state.is_due, &state.moving) {
-            // First, so that no replica is copied without its throttle.
+            // The note goes first, because it turns on the throttle of the partitions in `moving`.
             commands.insert(0, note.into());
         }
         commands
     }
 
+    /// The reassignments that replace replicas which have been dead for `after`. `None` turns
+    /// healing off. Partitions that start to copy are added to `moving`.
     fn heal(
         &mut self,
         image: &Image,
         after: Option<Duration>,
         usage: Option<&ClusterUsage>,
-        (moving, now): (&mut Vec<(TopicId, i32)>, Duration),
+        moving: &mut Vec<(TopicId, i32)>,
+        now: Duration,
     ) -> Vec<Command> {
         let Some(after) = after else {
             self.healer = Healer::default();
             return Vec::new();
         };
-        if self.healer.look(image, after, now) {
+        self.healer.track_dead_parts(image, after, now);
+        if self.healer.needs_plan(now) {
             self.wants_usage = true;
             if let Some(usage) = usage {
                 self.healer.plan(image, usage, now);
             }
         }
-        begin(image, &mut self.healer.waiting, moving, |_, place| {
+        start_reassignments(image, &mut self.healer.waiting, moving, |_, place| {
             image.is_led(place)
         })
     }
 
-    /// Whether a plan would last. It does not while a node is down, or is being emptied.
+    /// Tracks the nodes that accept replicas, and returns whether they have settled enough for a
+    /// plan. Drops the current plan if they change, or if a node is down or is being drained.
     fn is_steady(&mut self, image: &Image, now: Duration) -> bool {
         let nodes = image.nodes().map(|(node, _)| node);
         let (open, closed): (Vec<NodeId>, Vec<NodeId>) =
             nodes.partition(|node| image.availability(*node) == NodeAvailability::Full);
-        let is_missed = |node: &NodeId| {
+        let is_down_or_draining = |node: &NodeId| {
             !image.serves(*node) || image.lane_partitions(*node).iter().any(|count| *count > 0)
         };
-        let is_whole = !closed.iter().any(is_missed);
+        let is_whole = !closed.iter().any(is_down_or_draining);
         match &self.steady {
-            Some((before, since)) if is_whole && *before == open => now >= *since + SETTLES_WITHIN,
+            Some(steady) if is_whole && steady.nodes == open => {
+                now >= steady.since + SETTLES_WITHIN
+            }
             _ => {
-                self.steady = is_whole.then_some((open, now));
+                self.steady = is_whole.then_some(SteadyNodes {
+                    nodes: open,
+                    since: now,
+                });
                 self.waiting.clear();
                 false
             }
         }
     }
 
-    /// Makes a plan. Returns whether the rebalance goes on.
+    /// Makes a plan. Returns `false` if the rebalance is complete: the plan is empty, and after a
+    /// join no replica is still catching up.
     fn plan(&mut self, image: &Image, usage: Option<&ClusterUsage>, is_after_join: bool) -> bool {
         let mut found = ImageLayout::of(image, usage);
         if planted::on("plan-without-bytes") {
@@ -156,7 +180,7 @@ impl Rebalancer {
         }
         let is_catching_up = found.places.iter().any(|(_, place)| {
             let mut replicas = place.replicas.iter();
-            !is_complete(place)
+            !has_full_isr(place)
                 && image.is_led(place)
                 && replicas.all(|it| image.replica_serves(place, it.node))
         });
@@ -183,16 +207,18 @@ impl Rebalancer {
     }
 }
 
-/// The next reassignments of a plan. Adds those that copy to `moving`. The next plan looks at a
-/// partition that has changed meanwhile, or that is not ready.
-fn begin(
+/// Takes the next reassignments off a plan, and returns the commands that start them.
+///
+/// Partitions that copy data are added to `moving`. A partition that has changed since the plan, or
+/// that is not ready, is skipped and left to the next plan.
+fn start_reassignments(
     image: &Image,
     waiting: &mut VecDeque<PlannedReassignment>,
     moving: &mut Vec<(TopicId, i32)>,
     is_ready: impl Fn(PartitionKey, &PartitionPlace) -> bool,
 ) -> Vec<Command> {
     let mut commands = Vec::new();
-    while commands.len() < BEGINNING_MAX
+    while commands.len() < STARTING_MAX
         && let Some(planned) = waiting.pop_front_if(|next| {
             moving.len() < MOVING_MAX || moving.contains(&(next.key.topic, next.key.index))
         })
@@ -227,7 +253,8 @@ fn is_moving(image: &Image, key: PartitionKey) -> bool {
     image.reassignment(key.topic, key.index).is_some() || image.core_moves(key).next().is_some()
 }
 
-fn is_complete(place: &PartitionPlace) -> bool {
+/// Whether all replicas of a partition are in its ISR.
+fn has_full_isr(place: &PartitionPlace) -> bool {
     place.in_sync.len() == place.replicas.len()
 }
 

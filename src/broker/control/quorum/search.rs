@@ -1,10 +1,13 @@
-//! A node without a controller calls the voters, because Raft alone would not: an observer never
-//! sends first, and a voter only when it stands for election.
+//! A node without a controller connects to the voters. Raft alone would not do that: an observer
+//! never sends first, and a voter does so only when it campaigns.
 //!
-//! The calls tell the voters this node's address, which may be new. They tell a voter that has lost
-//! its disk that its cluster exists. And they show which voters' processes have ended.
+//! These connections have three effects:
 //!
-//! Nobody calls a node that was removed, so a long search also asks whether that has happened.
+//! * The voters learn this node's address, which may be new.
+//! * A voter that has lost its disk learns that its cluster exists.
+//! * This node learns which voters' processes have ended.
+//!
+//! No member contacts a removed node, so a long search also asks whether this node was removed.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -17,24 +20,24 @@ use streambus_shards::{Instant, now, sleep, spawn};
 use streambus_telemetry::{Health, OtherCluster};
 
 use super::QuorumHandle;
-use crate::founding::ask_member;
+use crate::founding::ask_for_known_cluster;
 
 const CALL_EVERY: Duration = Duration::from_millis(400);
 /// A node without a controller asks once in this many rounds whether it was removed.
 const ROUNDS_PER_QUESTION: u32 = 20;
-/// How long a refused call counts.
+/// How long a refused connection counts as evidence that a voter is down.
 const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(1);
 /// The most addresses of voters that are kept from the answers of other nodes.
 const HEARD_OF_MAX: usize = 64;
 
-/// See the module.
+/// The state of this node's search for a controller.
 #[derive(Default)]
 pub(super) struct VoterSearch {
-    /// The addresses that are being called.
+    /// The addresses with a connection attempt in flight.
     calling: RefCell<BTreeSet<String>>,
-    /// The addresses that have refused their last call, with its time.
+    /// The addresses that have refused their last connection, with the time of the refusal.
     refused: RefCell<BTreeMap<String, Instant>>,
-    /// Where other nodes say that the voters are.
+    /// The addresses of voters that other nodes have reported.
     heard_of: RefCell<BTreeSet<String>>,
     /// Whether another node has said that this one was removed.
     is_removed: Cell<bool>,
@@ -50,9 +53,9 @@ pub enum SearchEnd {
 }
 
 impl QuorumHandle {
-    /// Calls the voters whenever this node has no controller, and reports calls of another cluster.
-    /// Returns when this node must end.
-    pub async fn keep_searching(
+    /// Connects to the voters whenever this node has no controller, and reports connections from
+    /// another cluster in `health`. Returns when this node must stop.
+    pub async fn run_voter_search(
         self: Rc<Self>,
         seeds: Vec<String>,
         health: Arc<Health>,
@@ -65,14 +68,14 @@ impl QuorumHandle {
             if let Some(first) = self.callers.first_cluster.take() {
                 return SearchEnd::OtherCluster(first);
             }
-            // A node that joins is no member until its metadata have reached its own admission.
+            // A joining node is no member until it has applied the entry that admits it.
             let is_member = self.is_member();
             if was_member && (!is_member || self.search.is_removed.get()) {
                 return SearchEnd::Removed;
             }
             was_member = is_member;
-            let has_controller = self.leader().0.is_some() && self.session.has_lease();
-            if has_controller || self.has_left() {
+            let has_controller = self.controller_address().is_some() && self.session.has_lease();
+            if has_controller || self.has_ended_session() {
                 rounds = 0;
                 continue;
             }
@@ -81,14 +84,15 @@ impl QuorumHandle {
                 spawn(Rc::clone(&self).ask_whether_removed()).detach();
             }
             let mut addresses = self.voter_addresses();
-            // If the voters have new addresses too, neither side knows where the other one is.
-            if self.has_new_address() {
+            // If the voters have moved too, only the seeds and other nodes can lead to them.
+            if self.has_stale_address() {
                 addresses.extend(seeds.iter().cloned());
                 addresses.extend(self.search.heard_of.take());
             }
             for address in addresses.into_iter().filter(|one| *one != self.own.address) {
-                if self.search.calling.borrow_mut().insert(address.clone()) {
-                    spawn(Rc::clone(&self).call(address)).detach();
+                let is_new = self.search.calling.borrow_mut().insert(address.clone());
+                if is_new {
+                    spawn(Rc::clone(&self).greet_voter(address)).detach();
                 }
             }
         }
@@ -113,8 +117,9 @@ impl QuorumHandle {
             .collect()
     }
 
-    async fn call(self: Rc<Self>, address: String) {
-        let is_wanted = !self.has_new_address() || self.learn_voters(&address).await;
+    /// Introduces this node at `address`, and records whether the connection was refused.
+    async fn greet_voter(self: Rc<Self>, address: String) {
+        let is_wanted = !self.has_stale_address() || self.learn_voters(&address).await;
         let greeted = if is_wanted {
             self.peers.greet(&address).await
         } else {
@@ -128,9 +133,9 @@ impl QuorumHandle {
         }
     }
 
-    /// Asks a node where the voters are. Returns `false` if it belongs to another cluster.
+    /// Asks a node where the voters are. Returns `false` if that node belongs to another cluster.
     async fn learn_voters(&self, address: &str) -> bool {
-        let Some(known) = ask_member(self.network(), address).await else {
+        let Some(known) = ask_for_known_cluster(self.network(), address).await else {
             return true;
         };
         let is_own = known.cluster_id == self.own.cluster_id;
@@ -150,8 +155,8 @@ impl QuorumHandle {
         is_own
     }
 
-    /// Whether half of the voters or more refuse connections. Then no controller can exist, unless
-    /// a firewall refuses in their place.
+    /// Whether at least half of the voters refuse connections. Then no controller can exist, unless
+    /// the refusals come from a firewall.
     pub(super) fn is_majority_down(&self) -> bool {
         let refused = self.search.refused.borrow();
         let is_down = |address: &&String| {

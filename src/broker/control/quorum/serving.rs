@@ -14,9 +14,9 @@ use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, QuorumState};
 use super::pings::Ping;
 use super::reach::CALL_BACK;
-use crate::founding::{KnownCluster, answer_if_asked, ask_member};
+use crate::founding::{KnownCluster, answer_if_asked, ask_for_known_cluster};
 use crate::hello::MemberHello;
-use crate::joining::{Candidate, JOIN, JoinSnapshot, encode_answer, number_in};
+use crate::joining::{Candidate, JOIN, JoinSnapshot, assigned_node_id, encode_answer};
 use crate::repair_check::{self, SPARE};
 use crate::second_cluster;
 
@@ -31,7 +31,7 @@ pub(super) const PING: u8 = 6;
 pub(super) const PONG: u8 = 7;
 
 impl QuorumHandle {
-    /// Serves the connection of another node.
+    /// Serves a connection from another node. The first frame says what that node wants.
     pub async fn serve(self: Rc<Self>, stream: PeerStream) {
         let mut reader = FrameReader::new(stream.clone());
         let Ok(hello) = reader.first().await else {
@@ -41,12 +41,16 @@ impl QuorumHandle {
             return;
         }
         if hello.kind == SPARE {
-            let judge = || {
-                repair_check::judge(&hello.body, &self.own.cluster_id, &self.image.borrow())
-                    == Some(true)
+            let can_spare = || {
+                repair_check::evaluate_question(
+                    &hello.body,
+                    &self.own.cluster_id,
+                    &self.image.borrow(),
+                ) == Some(true)
             };
-            // Without a controller, the metadata here may be old too.
-            let is_spare = judge() && self.submit(Command::Barrier).await.is_ok() && judge();
+            // The local metadata may be stale, so check again after a barrier has updated them.
+            let is_spare =
+                can_spare() && self.submit(Command::Barrier).await.is_ok() && can_spare();
             return repair_check::answer(&stream, is_spare).await;
         }
         if hello.kind == CALL_BACK {
@@ -64,7 +68,7 @@ impl QuorumHandle {
     fn known_cluster(&self) -> KnownCluster {
         let image = self.image.borrow();
         let present = |member: &Member| Member {
-            address: self.present_address(member),
+            address: self.current_address(member),
             ..member.clone()
         };
         KnownCluster {
@@ -76,7 +80,7 @@ impl QuorumHandle {
         }
     }
 
-    /// Takes the frames of a member until its connection ends.
+    /// Handles the frames of a member until its connection ends.
     async fn serve_member(
         self: &Rc<Self>,
         stream: &PeerStream,
@@ -96,7 +100,7 @@ impl QuorumHandle {
         }
         let receiving = async {
             while let Ok(frame) = reader.next_of_living().await {
-                if self.take(frame.kind, &frame.body).is_none() {
+                if self.handle_frame(frame.kind, &frame.body).is_none() {
                     let peer = stream.peer_addr().ok();
                     tracing::warn!(
                         peer = peer.map(tracing::field::display),
@@ -113,7 +117,7 @@ impl QuorumHandle {
     }
 
     /// Whether the caller belongs to another cluster with the same id, which `node.cluster_id` can
-    /// cause. That one has a member at this node's address, and shares none with this cluster.
+    /// cause. Such a cluster lists this node's address, and shares no Raft id with this cluster.
     async fn is_of_twin_cluster(&self, hello: &MemberHello) -> bool {
         let is_member = |raft_id| {
             self.image
@@ -124,13 +128,15 @@ impl QuorumHandle {
         if is_member(hello.raft_id) {
             return false;
         }
-        let known = ask_member(self.network(), &hello.address).await;
+        let known = ask_for_known_cluster(self.network(), &hello.address).await;
         known.is_some_and(|known| {
             known.members().any(|one| one.address == self.own.address)
                 && known.members().all(|one| !is_member(one.raft_id))
         })
     }
 
+    /// Logs a connection from another cluster. Makes this node stop if it has founded a second
+    /// cluster by mistake: see [`second_cluster`].
     async fn report_other_cluster(&self, hello: &MemberHello) {
         let other = OtherCluster {
             cluster_id: hello.cluster_id.clone(),
@@ -139,10 +145,10 @@ impl QuorumHandle {
         if self.callers.record_other_cluster(other.clone()) {
             tracing::error!(own = self.own.cluster_id, "{other}");
         }
-        // Anybody can send a hello, so the caller's metadata decide.
+        // Anybody can send a hello, so the caller's metadata must confirm the claim.
         let is_alone = || self.image.borrow().members().count() == 1;
         if is_alone()
-            && let Some(known) = ask_member(self.network(), &hello.address).await
+            && let Some(known) = ask_for_known_cluster(self.network(), &hello.address).await
             && known.cluster_id == hello.cluster_id
             && second_cluster::is_listed(&self.own, &known)
             && is_alone()
@@ -151,7 +157,7 @@ impl QuorumHandle {
         }
     }
 
-    /// Answers a node that wants to join.
+    /// Serves a `JOIN` request: has the controller add the node, and responds with the metadata.
     async fn admit(&self, stream: &PeerStream, body: &Buf) {
         let Some(candidate) = Candidate::take(&mut Bytes(body)) else {
             return;
@@ -177,7 +183,7 @@ impl QuorumHandle {
         let answer = decision.and_then(|delta| {
             let image = self.image.borrow();
             Ok(JoinSnapshot {
-                node: number_in(&delta, raft_id).ok_or_else(super::not_controller)?,
+                node: assigned_node_id(&delta, raft_id).ok_or_else(super::not_controller)?,
                 at: EntryId {
                     term: self.applied_term.get(),
                     index: image.index().0,
@@ -190,25 +196,25 @@ impl QuorumHandle {
         let _ = send_frame(stream, JOIN, &[answer]).await;
     }
 
-    /// Handles a frame. `None` if it is malformed.
-    fn take(self: &Rc<Self>, kind: u8, body: &Buf) -> Option<()> {
+    /// Handles a frame from a member. `None` if the frame is malformed.
+    fn handle_frame(self: &Rc<Self>, kind: u8, body: &Buf) -> Option<()> {
         let mut bytes = Bytes(body);
         match kind {
             MESSAGE => {
                 self.inbox.push_message(body.clone());
-                self.controller.wake();
+                self.commands.wake();
             }
-            HEARTBEAT => self.hear(Heartbeat::take(&mut bytes)?),
+            HEARTBEAT => self.queue_heartbeat(Heartbeat::take(&mut bytes)?),
             GRANT => self
                 .session
-                .granted(Grant::take(&mut bytes)?, QuorumState::take(&mut bytes)?),
-            PING | PONG => self.take_ping(kind, Ping::take(&mut bytes)?),
+                .record_grant(Grant::take(&mut bytes)?, QuorumState::take(&mut bytes)?),
+            PING | PONG => self.handle_ping(kind, Ping::take(&mut bytes)?),
             SUBMIT => {
                 let ticket = bytes.u64()?;
                 let from = bytes.text()?;
                 let command = Command::take(&mut bytes)?;
                 let file = NodeFile::take(&mut bytes)?;
-                spawn(Rc::clone(self).decide_for(from, ticket, command, file)).detach();
+                spawn(Rc::clone(self).decide_forwarded(from, ticket, command, file)).detach();
             }
             DECIDED => self.forwarded.take_answer(&mut bytes)?,
             _ => return None,

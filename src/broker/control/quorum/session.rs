@@ -1,4 +1,4 @@
-//! This node's session with the controller: it sends heartbeats, and gets its lease in return.
+//! This node's session with the controller: the node sends heartbeats, and gets leases in return.
 
 use std::cell::{Cell, RefCell};
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use super::QuorumHandle;
 use super::heartbeats::{Grant, Heartbeat, Leaseholder, QuorumState};
 use super::serving::{GRANT, HEARTBEAT};
 
-/// How often a node that waits for its next heartbeat looks whether the pace has changed.
-const LOOK_EVERY: Duration = Duration::from_millis(100);
+/// How often a node that waits for its next heartbeat checks whether the interval has changed.
+const CHECK_EVERY: Duration = Duration::from_millis(100);
 
-/// The heartbeats of this node, and what it got for them.
+/// The state of this node's heartbeats and leases.
 #[derive(Default)]
 pub(super) struct NodeSession {
     /// The broker epoch in the last heartbeat.
@@ -25,40 +25,42 @@ pub(super) struct NodeSession {
     dropped_before: Cell<MetadataIndex>,
     /// When the last heartbeat was sent.
     sent: Cell<Duration>,
+    /// The interval between heartbeats, which adapts to the length of the granted leases.
     pace: Cell<HeartbeatPace>,
     grants: RefCell<Grants>,
     /// The lease that the cores got last.
     lease: Cell<Lease>,
     was_granted: Notify,
+    /// The state of Raft that came with the last grant.
     quorum: RefCell<Option<Arc<QuorumState>>>,
-    /// When Raft last took a message of another node.
-    reached: Cell<Option<Instant>>,
-    /// Since when the cores have not taken the lease.
-    renewing: Cell<Option<Instant>>,
-    /// How long a commit takes, as the cores have last said.
+    /// When Raft last received a message from another node.
+    raft_message_at: Cell<Option<Instant>>,
+    /// When the cores were sent a lease that not all of them have accepted yet.
+    renewing_since: Cell<Option<Instant>>,
+    /// The latency of a synced write, as the cores reported it at the last renewal.
     commit_time: Cell<Duration>,
-    /// Whether the node stops.
+    /// Whether the node has ended its session, because it stops.
     has_ended: Cell<bool>,
 }
 
 impl NodeSession {
-    /// Raft has taken a message of another node.
-    pub(super) fn record_reached(&self) {
-        self.reached.set(Some(now()));
+    /// Records that Raft has received a message from another node.
+    pub(super) fn record_raft_message(&self) {
+        self.raft_message_at.set(Some(now()));
     }
 
-    /// There is another controller, which may have another session.
-    pub(super) fn forget_pace(&self) {
+    /// Resets the heartbeat interval, because the next controller may have another session timeout.
+    pub(super) fn reset_pace(&self) {
         self.pace.take();
     }
 
-    /// Resolves when the next heartbeat is due. `own` is this node's setting.
-    async fn next_is_due(&self, own: Duration) {
+    /// Resolves when the next heartbeat is due. `own` is the interval in this node's settings.
+    async fn wait_for_next_heartbeat(&self, own: Duration) {
         loop {
             let due = self.sent.get() + self.pace.get().every(own);
             let left = due.saturating_sub(now().since_start());
-            sleep(left.min(LOOK_EVERY)).await;
-            if left <= LOOK_EVERY {
+            sleep(left.min(CHECK_EVERY)).await;
+            if left <= CHECK_EVERY {
                 return;
             }
         }
@@ -68,19 +70,19 @@ impl NodeSession {
         self.commit_time.get()
     }
 
-    /// Whether the controller has answered lately.
+    /// Whether the lease that the cores got last is still valid.
     pub(super) fn has_lease(&self) -> bool {
         self.lease.get().certainty(now().since_start()) == Certainty::Sure
     }
 
-    /// Whether the cores have not taken the lease for this long.
+    /// Whether a renewal of the lease has waited for a core for `least` or longer.
     pub(super) fn is_stuck(&self, least: Duration) -> bool {
-        let renewing = self.renewing.get();
-        renewing.is_some_and(|since| since.elapsed() >= least)
+        let renewing_since = self.renewing_since.get();
+        renewing_since.is_some_and(|since| since.elapsed() >= least)
     }
 
-    /// The controller has answered a heartbeat.
-    pub(super) fn granted(&self, grant: Grant, quorum: QuorumState) {
+    /// Records the controller's answer to a heartbeat, unless it is for an earlier broker epoch.
+    pub(super) fn record_grant(&self, grant: Grant, quorum: QuorumState) {
         if grant.broker_epoch == self.broker_epoch.get() {
             let mut grants = self.grants.borrow_mut();
             grants.granted(grant.index.0, Lease::until(grant.until));
@@ -94,14 +96,14 @@ impl NodeSession {
 }
 
 impl QuorumHandle {
-    /// Sends heartbeats and renews the lease, for as long as this start of the node is the
-    /// registered one. A core that is stuck holds up the heartbeats, so that others take over.
-    pub async fn keep_beating(&self, cores: &impl Leaseholder, incarnation: u64) {
+    /// Sends heartbeats and renews the cores' lease, while `incarnation` is the node's latest
+    /// registration. A stuck core blocks the heartbeats, so that the controller fences the node.
+    pub async fn run_heartbeats(&self, cores: &impl Leaseholder, incarnation: u64) {
         let session = &self.session;
         let every = self.rules.heartbeat_every;
         let mut was_cut_off = true;
         while let Some(broker_epoch) = self.broker_epoch(incarnation)
-            && !self.has_left()
+            && !self.has_ended_session()
         {
             self.network().forget_unused();
             let sent = now();
@@ -115,19 +117,18 @@ impl QuorumHandle {
                 sent: sent.since_start(),
                 commit_time: session.commit_time(),
             };
-            // A node that gets no metadata must lose its partitions, even if it reaches the others.
-            let is_reached = session
-                .reached
+            // A node that receives no metadata must lose its partitions, even if it can still send.
+            // So it sends heartbeats only while Raft's messages arrive.
+            let receives_metadata = session
+                .raft_message_at
                 .get()
                 .is_some_and(|at| sent.since(at) < self.rules.session_timeout);
-            match self.leader() {
-                (_, true) => self.hear(heartbeat),
-                (Some(leader), false) if is_reached => {
-                    self.peers.send(&leader, HEARTBEAT, heartbeat.encode());
-                }
-                (_, false) => {}
+            if self.is_controller() {
+                self.queue_heartbeat(heartbeat);
+            } else if receives_metadata && let Some(address) = self.controller_address() {
+                self.peers.send(&address, HEARTBEAT, heartbeat.encode());
             }
-            either(granted, session.next_is_due(every)).await;
+            either(granted, session.wait_for_next_heartbeat(every)).await;
             if session.has_ended.get() {
                 return;
             }
@@ -137,27 +138,29 @@ impl QuorumHandle {
                 .lease(self.publisher.absorbed().0);
             session.lease.set(lease);
             let is_cut_off = lease.certainty(now().since_start()) == Certainty::CutOff;
-            if !std::mem::replace(&mut was_cut_off, is_cut_off) && is_cut_off {
+            if is_cut_off && !was_cut_off {
                 tracing::warn!(
                     "no controller answers, so this node refuses records for partitions with other replicas; check the network, and that most voters run"
                 );
             }
+            was_cut_off = is_cut_off;
             if is_cut_off && self.is_majority_down() {
                 lease = lease.with_majority_down();
             }
             let quorum = session.quorum.borrow().clone();
-            session.renewing.set(Some(now()));
-            session.commit_time.set(cores.renew(lease, quorum).await);
-            session.renewing.set(None);
+            session.renewing_since.set(Some(now()));
+            let commit_time = cores.renew(lease, quorum).await;
+            session.commit_time.set(commit_time);
+            session.renewing_since.set(None);
             if !session.has_lease() {
-                session.forget_pace();
+                session.reset_pace();
             }
-            session.next_is_due(every).await;
+            session.wait_for_next_heartbeat(every).await;
         }
     }
 
     /// Whether [`QuorumHandle::end_session`] was called.
-    pub fn has_left(&self) -> bool {
+    pub fn has_ended_session(&self) -> bool {
         self.session.has_ended.get()
     }
 
@@ -174,19 +177,20 @@ impl QuorumHandle {
             .await;
     }
 
-    /// Answers the heartbeat of a node, which may be this one.
-    pub(super) fn grant(&self, node: NodeId, grant: Grant, quorum: &QuorumState) {
+    /// Sends a lease to the node whose heartbeat it answers. That node may be this one.
+    pub(super) fn send_grant(&self, node: NodeId, grant: Grant, quorum: &QuorumState) {
         if node == self.own.node {
-            return self.session.granted(grant, quorum.clone());
+            return self.session.record_grant(grant, quorum.clone());
         }
         if let Some(member) = self.image.borrow().members().find(|one| one.node == node) {
             let mut body = grant.encode();
             quorum.encode(&mut body);
-            self.peers.send(&self.present_address(member), GRANT, body);
+            self.peers.send(&self.current_address(member), GRANT, body);
         }
     }
 
-    /// This node has no data of topics that were deleted before this index.
+    /// Records that this node has dropped the data of all topics that were deleted before `index`.
+    /// The next heartbeat reports that to the controller.
     pub fn record_dropped(&self, index: MetadataIndex) {
         self.session.dropped_before.set(index);
     }

@@ -5,15 +5,16 @@ use std::rc::Rc;
 
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{GetEntriesContext, RaftState, Storage, StorageError as Missing};
-use streambus_metadata::{Image, Member, snapshot};
+use streambus_metadata::{Image, snapshot};
 use streambus_planted as planted;
 use streambus_storage::StorageError;
 use streambus_storage::journal::{self, EntryId, Journal, Room};
 
+use super::raft_ids;
 use crate::MetadataScrub;
 
-/// The applied entries in memory take at most this part of a log file: 1 MiB by default, which are
-/// thousands of changes.
+/// The applied entries in memory take at most a log file's size divided by this number. That is
+/// 1 MiB by default, which holds thousands of changes.
 const FILE_PARTS: usize = 16;
 
 /// The journal, with the image as of the last applied entry.
@@ -63,7 +64,7 @@ impl Store {
         Ok(())
     }
 
-    /// Adds Raft's own state to the next write.
+    /// Adds Raft's term, vote and commit index to the next write.
     pub(super) async fn set_hard_state(&mut self, state: &HardState) -> Result<(), StorageError> {
         let mut state = journal::HardState {
             term: state.term,
@@ -95,8 +96,8 @@ impl Store {
         self.journal.commit().await
     }
 
-    /// Frees the memory of old applied entries. A member that lacks one gets a snapshot. So all stay
-    /// while a member is out of service, until the log file is full.
+    /// Frees the memory of old applied entries. A member that lacks a freed entry needs a snapshot.
+    /// So nothing is freed while a member is out of service, until the log file is full.
     pub(super) fn release_applied(&mut self) {
         let image = self.image.borrow();
         if image.members().all(|member| image.serves(member.node)) {
@@ -131,7 +132,7 @@ impl Store {
         self.install(EntryId { term, index }).await
     }
 
-    /// Replaces the log up to `at` by a snapshot of the image, which is as of that entry.
+    /// Replaces the log up to `at` by a snapshot of the image. The image must be as of entry `at`.
     pub(super) async fn install(&mut self, at: EntryId) -> Result<(), StorageError> {
         let image = self.image.borrow().clone();
         assert_eq!(image.index().0, at.index, "a snapshot of another image");
@@ -140,17 +141,18 @@ impl Store {
 
     fn members(&self) -> ConfState {
         let image = self.image.borrow();
-        let numbers =
-            |members: &[Member]| -> Vec<u64> { members.iter().map(|one| one.raft_id).collect() };
-        ConfState::from((numbers(image.voters()), numbers(image.observers())))
+        ConfState::from((raft_ids(image.voters()), raft_ids(image.observers())))
     }
 }
 
 fn hard_state(journal: &Journal) -> HardState {
     let journal::HardState { term, vote, commit } = journal.hard_state();
-    let mut state = HardState::default();
-    (state.term, state.vote, state.commit) = (term, vote, commit);
-    state
+    HardState {
+        term,
+        vote,
+        commit,
+        ..HardState::default()
+    }
 }
 
 impl Storage for Store {
@@ -168,11 +170,11 @@ impl Storage for Store {
         if low <= self.journal.snapshot_at().index {
             return Err(Missing::Compacted.into());
         }
-        let entries = self.journal.entries(low..high).map(|stored| {
-            let mut entry = Entry::default();
-            (entry.term, entry.index) = (stored.id.term, stored.id.index);
-            entry.data = stored.data.clone().into();
-            entry
+        let entries = self.journal.entries(low..high).map(|stored| Entry {
+            term: stored.id.term,
+            index: stored.id.index,
+            data: stored.data.clone().into(),
+            ..Entry::default()
         });
         let mut entries: Vec<Entry> = entries.collect();
         raft::util::limit_size(&mut entries, max_size.into());
@@ -208,7 +210,8 @@ impl Storage for Store {
             ..Snapshot::default()
         };
         let at = taken.mut_metadata();
-        (at.term, at.index) = (term, index);
+        at.term = term;
+        at.index = index;
         at.set_conf_state(self.members());
         Ok(taken)
     }

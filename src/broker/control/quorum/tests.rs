@@ -35,7 +35,7 @@ pub(super) async fn start() -> Quorum {
         node: own.node,
     };
     if !MetadataLog::is_in(dir).unwrap() {
-        MetadataLog::found(dir, &identity, (1, voters.collect()), bytes)
+        MetadataLog::found(dir, &identity, 1, voters.collect(), bytes)
             .await
             .unwrap();
     }
@@ -60,7 +60,7 @@ async fn receive(quorum: &mut Quorum, message: Message) {
             ..message
         })
         .unwrap();
-    quorum.carry_out().await.unwrap();
+    quorum.handle_ready().await.unwrap();
 }
 
 /// Another voter leads, and commits the next entry.
@@ -109,7 +109,7 @@ fn a_change_of_the_voters_waits_for_the_one_before() {
             index: image.index().next(),
             changes: without_vote(&quorum, 2),
         });
-        quorum.leading = Some(ControllerState::new(5, image, TICK));
+        quorum.controller_state = Some(ControllerState::new(5, image, TICK));
         let second = Command::SetVote {
             node: NodeId(1),
             votes: false,
@@ -126,8 +126,8 @@ fn only_a_voter_stands_for_election() {
             let changes = without_vote(&quorum, observer);
             commit(&mut quorum, &changes).await;
             quorum.raft.raft.become_follower(5, raft::INVALID_ID);
-            quorum.stands_at = Some(now());
-            quorum.notice_dead_controller();
+            quorum.campaign_at = Some(now());
+            quorum.campaign_if_controller_died();
             assert_eq!(quorum.raft.raft.state, role);
         });
     }
@@ -214,7 +214,7 @@ fn old_entries_stay_in_memory_only_for_a_member_that_is_out_of_service() {
         assert_eq!(in_memory(&quorum), 2);
         drop(quorum);
         let mut restarted = start().await;
-        restarted.carry_out().await.unwrap();
+        restarted.handle_ready().await.unwrap();
         assert_eq!(in_memory(&restarted), 6);
     });
 }
@@ -240,7 +240,7 @@ fn a_voter_waits_for_the_controller_as_long_as_is_set() {
 fn a_node_ends_if_a_core_absorbs_no_metadata() {
     on_a_host(async {
         let quorum = start().await;
-        let answer = || (Rc::new(Slot::new()), Err(unknown()));
+        let answer = || (Rc::new(Slot::new()), Err(outcome_unknown()));
         for _ in 0..publisher::PUBLISHED_MAX {
             assert_eq!(quorum.handle.check_cores(), Ok(()));
             let (slot, decision) = answer();
@@ -260,22 +260,28 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         let absorb = |state: &mut ControllerState, changes| {
             let after = state.image.index();
             let index = after.next();
-            state.decided(&Delta {
+            state.absorb_proposed(&Delta {
                 after,
                 index,
                 changes,
             });
         };
         let record = |state: &mut ControllerState| {
-            let command = state.record_lease().expect("the length is another one");
+            let command = state
+                .lease_length_command()
+                .expect("the length is another one");
             let delta = streambus_metadata::apply(&state.image, &command, view().file()).unwrap();
             absorb(state, delta.changes);
-            assert_eq!(state.record_lease(), None);
+            assert_eq!(state.lease_length_command(), None);
         };
         let short = Duration::from_secs(1);
         let long = Duration::from_secs(10);
         let mut first = ControllerState::new(1, Image::default(), long);
-        assert_eq!(first.record_lease(), None, "version 1 has no such record");
+        assert_eq!(
+            first.lease_length_command(),
+            None,
+            "version 1 has no such record"
+        );
         let registration = streambus_metadata::Registration {
             lanes: 1,
             ..Default::default()
@@ -289,8 +295,11 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         record(&mut first);
         let mut next = ControllerState::new(2, first.image, short);
         let began = now();
-        while next.fences(NodeId(0), Vec::new(), false).is_empty() {
-            assert_eq!(next.record_lease(), None);
+        while next
+            .update_sessions(NodeId(0), Vec::new(), false)
+            .is_empty()
+        {
+            assert_eq!(next.lease_length_command(), None);
             sleep(TICK).await;
         }
         assert_eq!(began.elapsed().as_secs(), long.as_secs());
@@ -363,14 +372,17 @@ fn a_fence_goes_before_other_walks_and_a_balance_waits_for_news() {
         (fence(fenced), 0..2, None),
     ] {
         assert_eq!(walks.fencing(), fencing);
-        assert_eq!(walks.next(&image, 2), Some((command, range.clone())));
-        walks.decided(&image, range.end);
+        assert_eq!(walks.next_step(&image, 2), Some((command, range.clone())));
+        walks.advance(&image, range.end);
     }
     walks.add(Command::BalanceLeaders, &image);
     let node = fenced;
     let is_fenced = false;
     absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
-    assert_eq!(walks.next(&image, 2), None, "the node is back");
+    assert_eq!(walks.next_step(&image, 2), None, "the node is back");
     walks.add(Command::BalanceLeaders, &image);
-    assert_eq!(walks.next(&image, 2), Some((Command::BalanceLeaders, 0..2)));
+    assert_eq!(
+        walks.next_step(&image, 2),
+        Some((Command::BalanceLeaders, 0..2))
+    );
 }

@@ -1,19 +1,29 @@
-//! The commands that look at all partitions, when those are many. The controller decides them a
-//! range at a time, so that Raft and the heartbeats go on meanwhile.
+//! Splits the commands that visit all partitions: fencing a node, and balancing the leaders.
+//!
+//! In a large cluster such a command becomes a *walk*. The controller decides one range of
+//! partitions at a time, so that Raft and the heartbeats continue between the ranges.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 
 use streambus_metadata::{Command, Image, MetadataIndex, NodeId};
 
-/// See the module.
+/// A command that is decided range by range.
+#[derive(PartialEq)]
+struct PartitionWalk {
+    command: Command,
+    /// Where the next range starts, counted over all partitions of the cluster.
+    next_partition: usize,
+}
+
+/// The queue of walks. Only the first walk advances.
 #[derive(Default)]
 pub(super) struct PartitionWalks {
-    /// Each command with its next partition. At most two are the same.
-    waiting: VecDeque<(Command, usize)>,
-    /// The node in service that the first command fences.
+    /// A command occurs at most twice: once started, and once not started.
+    waiting: VecDeque<PartitionWalk>,
+    /// The node that the first walk fences, if that node was in service when the walk began.
     fencing: Option<NodeId>,
-    /// The image when the leaders were last balanced.
+    /// The index of the image when a balancing of the leaders was last requested.
     balanced: Option<MetadataIndex>,
 }
 
@@ -31,11 +41,16 @@ impl PartitionWalks {
         self.fencing
     }
 
-    /// Adds a fence or a balance, unless that is needless. A fence that must wait for another is
-    /// left to the controller's next look.
+    /// Queues a walk, unless it would change nothing.
+    ///
+    /// Fencing a node in service goes to the front. If another such fencing is running, the command
+    /// is dropped, and the controller makes it again later.
     pub(super) fn add(&mut self, command: Command, image: &Image) {
         let node = fenced_node(&command);
-        let walk = (command, 0);
+        let walk = PartitionWalk {
+            command,
+            next_partition: 0,
+        };
         if let Some(node) = node.filter(|node| image.serves(*node)) {
             if self.fencing.is_none() {
                 self.fencing = Some(node);
@@ -43,32 +58,42 @@ impl PartitionWalks {
             }
             return;
         }
-        let index = Some(image.index());
-        let is_done = node.is_none() && std::mem::replace(&mut self.balanced, index) == index;
-        if !is_done && !self.waiting.contains(&walk) {
+        if node.is_none() {
+            // Balancing the leaders of an unchanged image would change nothing.
+            if self.balanced == Some(image.index()) {
+                return;
+            }
+            self.balanced = Some(image.index());
+        }
+        if !self.waiting.contains(&walk) {
             self.waiting.push_back(walk);
         }
     }
 
-    /// The next command, and the `count` partitions for it.
-    pub(super) fn next(&mut self, image: &Image, count: usize) -> Option<(Command, Range<usize>)> {
+    /// The command of the first walk, with its next range of `count` partitions.
+    pub(super) fn next_step(
+        &mut self,
+        image: &Image,
+        count: usize,
+    ) -> Option<(Command, Range<usize>)> {
         if self.fencing.is_none() {
-            // It was out of service when its walk was added.
+            // These nodes were fenced when their walks were queued, and have come back since.
             let is_back = |node| image.serves(node);
             self.waiting
-                .retain(|(command, _)| !fenced_node(command).is_some_and(is_back));
+                .retain(|walk| !fenced_node(&walk.command).is_some_and(is_back));
         }
-        let (command, first) = self.waiting.front()?;
-        Some((command.clone(), *first..first + count))
+        let walk = self.waiting.front()?;
+        let range = walk.next_partition..walk.next_partition + count;
+        Some((walk.command.clone(), range))
     }
 
-    /// That command is decided up to the partition `end`.
-    pub(super) fn decided(&mut self, image: &Image, end: usize) {
+    /// Records that the first walk is decided for all partitions before `end`.
+    pub(super) fn advance(&mut self, image: &Image, end: usize) {
         if end >= image.partition_count() {
             self.waiting.pop_front();
             self.fencing = None;
-        } else if let Some((_, next)) = self.waiting.front_mut() {
-            *next = end;
+        } else if let Some(walk) = self.waiting.front_mut() {
+            walk.next_partition = end;
         }
     }
 }

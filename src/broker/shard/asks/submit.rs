@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use streambus_broker_control::{Submit, stops};
+use streambus_broker_control::{Submit, node_stopped};
 use streambus_metadata::{Command, Decision, NodeFile};
 use streambus_shards::{CoreId, Traffic};
 
@@ -37,6 +37,6 @@ impl Submit for Messenger {
         let submitted = SubmitCommand(Box::new((command, file)));
         self.ask(CONTROLLER_CORE, submitted)
             .await
-            .unwrap_or_else(|_| Err(stops()))
+            .unwrap_or_else(|_| Err(node_stopped()))
     }
 }

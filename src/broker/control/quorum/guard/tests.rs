@@ -84,7 +84,7 @@ async fn deliver(quorum: &mut Quorum, message: Message) -> Result<Vec<Message>, 
     quorum.step(Some(message))?;
     let answers = quorum.raft.raft.msgs.clone();
     while quorum.raft.has_ready() {
-        quorum.carry_out().await?;
+        quorum.handle_ready().await?;
     }
     Ok(answers)
 }

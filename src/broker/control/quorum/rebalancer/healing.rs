@@ -1,4 +1,5 @@
-//! Replaces the replicas and the vote of a node or a disk that stays dead, if a setting says so.
+//! Replaces the replicas and the vote of a node or a disk that has been dead for
+//! `cluster.heal_after_ms`.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -15,22 +16,29 @@ use crate::usage::ClusterUsage;
 /// The pause after a plan that found no place for any replica.
 const PLAN_AGAIN_AFTER: Duration = Duration::from_secs(30);
 
-/// A node, or one of its lanes.
-type DeadPart = (NodeId, Option<u16>);
+/// A dead node, or a lane on a failed disk of a running node.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct DeadPart {
+    node: NodeId,
+    /// `None` if the whole node is dead.
+    lane: Option<u16>,
+}
 
-/// What is dead, and since when this controller knows that.
+/// Tracks dead nodes and disks, and plans the replacement of their replicas.
 #[derive(Default)]
 pub(super) struct Healer {
+    /// When this controller first saw each part dead.
     since: BTreeMap<DeadPart, Duration>,
-    /// What has been dead for long enough.
+    /// The parts that have been dead for long enough to be replaced.
     due: Vec<DeadPart>,
-    rests_until: Duration,
-    /// What is left of the plan.
+    /// No plan is made before this time.
+    paused_until: Duration,
+    /// The reassignments of the plan that have not started yet.
     pub(super) waiting: VecDeque<PlannedReassignment>,
 }
 
-/// The nodes out of service that still have replicas or a vote.
-fn away(image: &Image) -> Vec<NodeId> {
+/// The fenced nodes that still have replicas or a vote.
+fn absent_nodes(image: &Image) -> Vec<NodeId> {
     let votes = |node| image.voters().iter().any(|voter| voter.node == node);
     let holds = |node| image.lane_partitions(node).iter().any(|count| *count > 0);
     let nodes = image.nodes().map(|(node, _)| node);
@@ -40,37 +48,52 @@ fn away(image: &Image) -> Vec<NodeId> {
 }
 
 impl Healer {
-    /// Looks at the nodes and disks. Returns whether replicas wait for a plan.
-    pub(super) fn look(&mut self, image: &Image, after: Duration, now: Duration) -> bool {
-        let away = away(image);
-        let mut dead: Vec<DeadPart> = away.iter().map(|node| (*node, None)).collect();
+    /// Updates which nodes and lanes have been dead for `after`. A change drops the current plan.
+    pub(super) fn track_dead_parts(&mut self, image: &Image, after: Duration, now: Duration) {
+        let away = absent_nodes(image);
+        let whole_nodes = away.iter().map(|&node| DeadPart { node, lane: None });
+        let mut dead: Vec<DeadPart> = whole_nodes.collect();
         for (node, _) in image.nodes().filter(|(node, _)| image.serves(*node)) {
             let used = (0_u16..)
                 .zip(image.lane_partitions(node))
                 .filter(|(_, count)| **count > 0);
             let failed =
                 used.filter(|(lane, _)| image.lane_state(node, *lane) == DiskState::Failed);
-            dead.extend(failed.map(|(lane, _)| (node, Some(lane))));
+            dead.extend(failed.map(|(lane, _)| DeadPart {
+                node,
+                lane: Some(lane),
+            }));
         }
         self.since.retain(|part, _| dead.contains(part));
-        dead.retain(|part| now >= *self.since.entry(*part).or_insert(now) + after);
-        // Several at once are rather a network or a rack, and copies would burden the rest.
+        for part in &dead {
+            self.since.entry(*part).or_insert(now);
+        }
+        dead.retain(|part| now >= self.since[part] + after);
+        // Several absent nodes suggest a failed network or rack. Copying would overload the rest.
         let mut may_act = away.len() < 2;
         if planted::on("heal-while-several-are-away") {
             may_act = true;
         }
-        dead.retain(|(node, _)| may_act && !image.is_in_maintenance(*node));
+        dead.retain(|part| may_act && !image.is_in_maintenance(part.node));
         if dead != self.due {
-            (self.due, self.rests_until) = (dead, now);
+            self.due = dead;
+            self.paused_until = now;
             self.waiting.clear();
         }
-        !self.due.is_empty() && self.waiting.is_empty() && now >= self.rests_until
     }
 
+    /// Whether dead parts wait for a plan, and the pause after the last empty plan is over.
+    pub(super) fn needs_plan(&self, now: Duration) -> bool {
+        !self.due.is_empty() && self.waiting.is_empty() && now >= self.paused_until
+    }
+
+    /// Plans new places for the dead replicas of all partitions that have a leader.
     pub(super) fn plan(&mut self, image: &Image, usage: &ClusterUsage, now: Duration) {
         let found = ImageLayout::of(image, Some(usage));
         let is_dead = |place: &PartitionPlace, node| {
-            self.due.contains(&(node, None)) || self.due.contains(&(node, place.lane_on(node)))
+            let lane = place.lane_on(node);
+            self.due.contains(&DeadPart { node, lane: None })
+                || self.due.contains(&DeadPart { node, lane })
         };
         let mut lost = Vec::new();
         for (at, (_, place)) in found
@@ -92,7 +115,8 @@ impl Healer {
         lost.truncate(STEPS_MAX);
         let planned = found.layout.healed(&lost);
         let mut planned: Vec<_> = planned.iter().map(|it| found.reassignment(it)).collect();
-        // Those on their way to the dead node hold the places of all others.
+        // Running reassignments to the dead node never end, and count against `MOVING_MAX`. They
+        // go first, or they would block all others.
         planned.sort_by_key(|it| !super::is_moving(image, it.key));
         self.waiting = planned.into();
         let replicas = lost.len();
@@ -104,7 +128,7 @@ impl Healer {
             );
             return;
         }
-        self.rests_until = now + PLAN_AGAIN_AFTER;
+        self.paused_until = now + PLAN_AGAIN_AFTER;
         if replicas > 0 {
             tracing::warn!(
                 replicas,
@@ -113,10 +137,10 @@ impl Healer {
         }
     }
 
-    /// The next step that moves the vote of the dead node, or one of a rack with too many.
-    pub(super) fn vote(&self, image: &Image, controller: NodeId) -> Option<Command> {
-        let dead = self.due.iter().find(|(_, lane)| lane.is_none());
-        let replacing = dead.and_then(|(node, _)| replace_voter(image, *node));
+    /// The next command that replaces a dead voter, or else spreads the voters over the racks.
+    pub(super) fn next_vote_command(&self, image: &Image, controller: NodeId) -> Option<Command> {
+        let dead = self.due.iter().find(|part| part.lane.is_none());
+        let replacing = dead.and_then(|part| replace_voter(image, part.node));
         replacing.or_else(|| spread_votes(image, controller))
     }
 }

@@ -1,4 +1,5 @@
-//! The metadata and the usage in the form that plans take, and a plan in the form of commands.
+//! Translates the metadata and the disk usage into the planner's input, and its moves back into
+//! reassignments.
 
 use rustc_hash::FxHashMap;
 use streambus_metadata::{Destination, Image, NodeAvailability, NodeId, PartitionPlace, Replica};
@@ -10,17 +11,21 @@ use streambus_rules::rebalance::{
 use super::PlannedReassignment;
 use crate::usage::{ClusterUsage, NodeUsage};
 
-/// A layout, and what its numbers stand for.
+/// The planner's layout, which refers to nodes and partitions by position, with the tables that
+/// translate those positions back.
 pub(super) struct ImageLayout<'a> {
     pub(super) layout: ClusterLayout,
+    /// The id of each node of the layout, in ascending order.
     pub(super) nodes: Vec<NodeId>,
+    /// The key and the assignment of each partition of the layout.
     pub(super) places: Vec<(PartitionKey, &'a PartitionPlace)>,
-    /// For each node, the site of each lane.
+    /// For each node, the site of each lane. A site is a node with one of its cores and disks.
     lanes: Vec<Vec<Site>>,
 }
 
 impl<'a> ImageLayout<'a> {
-    /// Without `usage`, all disks have room. With it, a node that has not answered is not open.
+    /// Builds the layout. Without `usage`, all disks count as having room. With `usage`, a node
+    /// that has reported nothing gets no new replicas.
     pub(super) fn of(image: &'a Image, usage: Option<&ClusterUsage>) -> ImageLayout<'a> {
         let mut found = ImageLayout {
             layout: ClusterLayout {
@@ -35,6 +40,7 @@ impl<'a> ImageLayout<'a> {
             let own = usage.and_then(|usage| usage.get(&node));
             found.add_node(image, node, own, usage.is_some() && own.is_none());
         }
+        // A partition has the size and the write rate of its largest and busiest replica.
         let mut weights: FxHashMap<PartitionKey, (u64, u64)> = FxHashMap::default();
         for one in usage
             .into_iter()
@@ -42,7 +48,8 @@ impl<'a> ImageLayout<'a> {
             .flat_map(|it| &it.replicas)
         {
             let (bytes, rate) = weights.entry(one.key).or_default();
-            (*bytes, *rate) = (one.bytes.max(*bytes), one.bytes_per_second.max(*rate));
+            *bytes = one.bytes.max(*bytes);
+            *rate = one.bytes_per_second.max(*rate);
         }
         for (number, topic) in image.topics().enumerate() {
             for (index, place) in (0..).zip(&topic.partitions) {
@@ -59,7 +66,7 @@ impl<'a> ImageLayout<'a> {
                     topic: number,
                     replicas: replicas.map(|replica| found.site(*replica)).collect(),
                     behind: Vec::new(),
-                    is_pinned: !super::is_complete(place),
+                    is_pinned: !super::has_full_isr(place),
                     bytes,
                     bytes_per_second,
                 };
@@ -70,6 +77,8 @@ impl<'a> ImageLayout<'a> {
         found
     }
 
+    /// Adds a node with its disks and lanes. `is_silent` means that it was asked for its usage, and
+    /// has not answered.
     fn add_node(
         &mut self,
         image: &Image,
@@ -95,8 +104,9 @@ impl<'a> ImageLayout<'a> {
                 }));
                 let disk = &mut disks[site.disk];
                 disk.is_open = image.lane_fitness(node, lane) == NodeAvailability::Full;
-                disk.cores
-                    .extend(Some(site.core).filter(|core| !disk.cores.contains(core)));
+                if !disk.cores.contains(&site.core) {
+                    disk.cores.push(site.core);
+                }
             }
             sites.push(site);
         }
@@ -116,6 +126,7 @@ impl<'a> ImageLayout<'a> {
         self.lanes[node][usize::from(replica.lane)]
     }
 
+    /// Translates a move of the planner into node ids and lanes.
     pub(super) fn reassignment(&self, planned: &PlannedMove) -> PlannedReassignment {
         let (key, place) = self.places[planned.partition];
         let to = planned.to.iter().map(|site| {

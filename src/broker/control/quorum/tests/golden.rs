@@ -159,6 +159,6 @@ fn frames_keep_their_bytes_and_no_bytes_are_too_much_for_their_decoders() {
         let _ = (Grant::take(&mut bytes), QuorumState::take(&mut bytes));
         let _ = Heartbeat::take(&mut Bytes(body));
         let _ = forwarded.take_answer(&mut Bytes(body));
-        let _ = repair_check::judge(body, "c", &image);
+        let _ = repair_check::evaluate_question(body, "c", &image);
     });
 }

@@ -1,4 +1,4 @@
-//! What the controller has besides Raft. It is dropped with the leadership.
+//! The controller's state besides Raft: sessions, leases and plans. It lasts for one term.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,47 +22,57 @@ use super::polls::OpenPolls;
 use super::rebalancer::Rebalancer;
 use super::walks::PartitionWalks;
 
-/// How often leadership returns to the preferred replicas.
+/// How often the controller balances the cluster, which includes electing preferred leaders.
 pub(super) const BALANCE_EVERY: Duration = Duration::from_secs(5);
 
-/// The leaders that give up their slack within this time share one look at all partitions.
+/// The delay of the balancing after a leader has given up the slack of its majority commits. All
+/// leaders that do so within this time share one pass over all partitions.
 const HAND_OVER_AFTER: Duration = Duration::from_millis(10);
 
-/// See the module.
+/// What a node holds only while it is the controller.
 pub(super) struct ControllerState {
     pub(super) term: u64,
     /// The image with all deltas that were decided, committed or not.
     pub(super) image: Image,
-    /// When the term began, and this node's `cluster.session_timeout_ms`.
-    began: (Instant, Duration),
+    term_began_at: Instant,
+    /// This node's `cluster.session_timeout_ms`.
+    session_timeout: Duration,
     sessions: Sessions<NodeId>,
     deletions: Deletions<NodeId, TopicId>,
     /// The last heartbeat of each node that waits for its answer.
     unanswered: BTreeMap<NodeId, Heartbeat>,
-    /// Answers by their rounds. They wait until most voters confirm that this is still the
-    /// controller. Without that, Raft ends the term within two election timeouts.
+    /// The leases of each round of heartbeats. They wait until a majority of the voters confirms
+    /// that this node is still the controller. Without a majority, Raft ends the term within two
+    /// election timeouts, which bounds this map.
     rounds: BTreeMap<u64, Vec<(NodeId, Grant)>>,
     last_round: u64,
     disks: SlowDisks<NodeId>,
     pub(super) rebalancer: Rebalancer,
     pub(super) polls: OpenPolls,
     pub(super) walks: PartitionWalks,
-    /// When the partitions next get their best leaders.
+    /// When the controller next balances the cluster.
     pub(super) next_balance: Instant,
     pub(super) events: ClusterEvents,
 }
 
-/// A node that goes out of service or comes back: its broker epoch, and whether it is fenced.
-pub(super) type Fence = (NodeId, u64, bool);
+/// A node that the controller should fence or unfence.
+pub(super) struct FenceChange {
+    pub(super) node: NodeId,
+    /// The registration that the change applies to.
+    pub(super) broker_epoch: u64,
+    /// Whether the node is fenced afterwards.
+    pub(super) is_fenced: bool,
+}
 
 impl ControllerState {
-    /// The state at the begin of a term.
+    /// The state at the start of a term.
     pub(super) fn new(term: u64, image: Image, session_timeout: Duration) -> ControllerState {
         ControllerState {
             term,
             polls: OpenPolls::of(&image),
             image,
-            began: (now(), session_timeout),
+            term_began_at: now(),
+            session_timeout,
             sessions: Sessions::new(session_timeout),
             deletions: Deletions::default(),
             unanswered: BTreeMap::new(),
@@ -76,10 +86,15 @@ impl ControllerState {
         }
     }
 
-    /// Nodes whose processes have ended. They are not waited for until their sessions end. `least`
-    /// is longer than the time between two heartbeats: a node that is heard has not ended, whatever
-    /// its firewall says.
-    pub(super) fn ended(&self, least: Duration, has_ended: impl Fn(&Member) -> bool) -> Vec<Fence> {
+    /// The fences for nodes whose processes have ended. Their sessions need not expire first.
+    ///
+    /// A firewall can make a running node look ended. So the node must also have been silent for
+    /// `least`, which is longer than the time between two heartbeats.
+    pub(super) fn fences_for_ended_nodes(
+        &self,
+        least: Duration,
+        has_ended: impl Fn(&Member) -> bool,
+    ) -> Vec<FenceChange> {
         let now = now().since_start();
         let members = self.image.members();
         let ended = members.filter(|member| {
@@ -87,21 +102,35 @@ impl ControllerState {
                 && has_ended(member)
                 && self.sessions.is_quiet(member.node, now, least)
         });
-        let fence = |member: &Member| {
-            let registration = self.image.registration(member.node)?;
-            Some((member.node, registration.broker_epoch, true))
-        };
-        ended.filter_map(fence).collect()
+        ended
+            .filter_map(|member| self.fence_for(member.node))
+            .collect()
     }
 
-    /// Nodes that were heard again, and nodes that are silent. With `all`, also those that are
-    /// fenced already: a node that registered and did not come into service may still be in in-sync
-    /// sets.
-    pub(super) fn fences(&mut self, own: NodeId, heard: Vec<Heartbeat>, all: bool) -> Vec<Fence> {
+    /// The change that fences the latest registration of a node.
+    fn fence_for(&self, node: NodeId) -> Option<FenceChange> {
+        Some(FenceChange {
+            node,
+            broker_epoch: self.image.registration(node)?.broker_epoch,
+            is_fenced: true,
+        })
+    }
+
+    /// Records the heartbeats. Returns the changes that unfence the fenced nodes among their
+    /// senders, and that fence the nodes whose sessions have expired.
+    ///
+    /// With `include_fenced`, silent nodes that are already fenced are fenced again. A node that
+    /// has registered and never sent a heartbeat may still be in ISRs.
+    pub(super) fn update_sessions(
+        &mut self,
+        own: NodeId,
+        heard: Vec<Heartbeat>,
+        include_fenced: bool,
+    ) -> Vec<FenceChange> {
         let now = now().since_start();
-        let (_, session) = self.began;
+        // An earlier controller may have granted longer leases than this one does.
         let longest = self.image.longest_lease().unwrap_or_default();
-        self.sessions.set_timeout(session.max(longest));
+        self.sessions.set_timeout(self.session_timeout.max(longest));
         self.sessions.heard(own, now);
         let mut fences = Vec::new();
         for heartbeat in heard {
@@ -119,32 +148,34 @@ impl ControllerState {
                 .record_dropped(node, heartbeat.dropped_before.0);
             self.unanswered.insert(node, heartbeat);
             if !self.image.serves(node) {
-                fences.push((node, broker_epoch, false));
+                fences.push(FenceChange {
+                    node,
+                    broker_epoch,
+                    is_fenced: false,
+                });
             }
         }
         // A node that comes back may be able to lead partitions that wait for a silent one.
-        let all = all || !fences.is_empty();
-        let looked_at = self.image.nodes();
-        let looked_at = looked_at.filter(|(node, _)| all || self.image.serves(*node));
-        let silent = self.sessions.silent(looked_at.map(|(node, _)| node), now);
-        fences.extend(silent.into_iter().filter_map(|node| {
-            let registration = self.image.registration(node)?;
-            Some((node, registration.broker_epoch, true))
-        }));
+        let include_fenced = include_fenced || !fences.is_empty();
+        let nodes = self.image.nodes().map(|(node, _)| node);
+        let checked = nodes.filter(|node| include_fenced || self.image.serves(*node));
+        let silent = self.sessions.silent(checked, now);
+        fences.extend(silent.into_iter().filter_map(|node| self.fence_for(node)));
         fences
     }
 
-    /// The command that records the length of this controller's leases, if that is due. A shorter
-    /// one must wait until the leases of earlier controllers have ended.
-    pub(super) fn record_lease(&self) -> Option<Command> {
-        let (began, own) = self.began;
+    /// The command that stores this controller's lease length as the cluster's longest, if they
+    /// differ. A shorter length is stored only after the leases of earlier controllers have ended.
+    pub(super) fn lease_length_command(&self) -> Option<Command> {
+        let own = self.session_timeout;
         let recorded = self.image.longest_lease()?;
-        let is_due = own > recorded || (own < recorded && began.elapsed() >= recorded);
+        let is_due = own > recorded || (own < recorded && self.term_began_at.elapsed() >= recorded);
         is_due.then(|| LongestLease::of(own).into())
     }
 
-    /// The command that marks the disk of a node as slow, or as fast again, if that is due.
-    pub(super) fn judge_disk(&mut self, heartbeat: &Heartbeat) -> Option<Command> {
+    /// Records the write latency in a heartbeat. Returns the command that marks the node's disk as
+    /// slow, or as fast again, if its state has changed. A full disk counts as slow.
+    pub(super) fn slow_disk_command(&mut self, heartbeat: &Heartbeat) -> Option<Command> {
         let Heartbeat {
             node, commit_time, ..
         } = *heartbeat;
@@ -183,22 +214,25 @@ impl ControllerState {
         })
     }
 
-    /// See [`Sessions::stood_still`].
-    pub(super) fn stood_still(&mut self, time: Duration) {
+    /// Extends all sessions by the time for which the controller itself was paused.
+    pub(super) fn extend_sessions(&mut self, time: Duration) {
         self.sessions.stood_still(time);
     }
 
-    /// Absorbs a delta that Raft has accepted.
-    pub(super) fn decided(&mut self, delta: &Delta) {
+    /// Absorbs a delta that Raft has accepted and not yet committed. Brings the next balancing
+    /// forward if the delta calls for it, and logs partitions that may have lost records.
+    pub(super) fn absorb_proposed(&mut self, delta: &Delta) {
         let awaits_logs = delta.edits::<AwaitedLogs>().next().is_some();
         let is_polled = delta.edits::<LogPoll>().next().is_some();
-        let of_disks = delta.edits::<NodeDisks>().count() + delta.edits::<DamagedReplica>().count();
-        if of_disks + delta.edits::<NodeLinks>().count() > 0 {
+        let changes_disks_or_links = delta.edits::<NodeDisks>().next().is_some()
+            || delta.edits::<DamagedReplica>().next().is_some()
+            || delta.edits::<NodeLinks>().next().is_some();
+        if changes_disks_or_links {
             self.next_balance = now();
         }
         for change in &delta.changes {
             match change {
-                // Its first heartbeat follows.
+                // The session starts now, so that the node has time for its first heartbeat.
                 Change::NodeRegistered { node, .. } => {
                     self.sessions.heard(*node, now().since_start());
                 }
@@ -211,7 +245,7 @@ impl ControllerState {
                     let epoch_before = topic.partition(*index).map(|it| it.leader_epoch);
                     let had_slack = topic.partition(*index).is_some_and(|it| it.slack.is_some());
                     if had_slack && place.slack.is_none() {
-                        // Its leader may have given the slack up to hand over.
+                        // The leader may have given up its slack to hand over the partition.
                         self.next_balance = self.next_balance.min(now() + HAND_OVER_AFTER);
                     }
                     if place.in_sync.is_empty()
@@ -238,11 +272,11 @@ impl ControllerState {
             }
         }
         self.image.absorb(delta);
-        self.polls.absorbed(&self.image, delta);
+        self.polls.track_delta(&self.image, delta);
     }
 
-    /// Prepares the answers to the heartbeats so far. Returns the number of the round, if there are
-    /// any.
+    /// Turns the unanswered heartbeats into a round of leases that waits for confirmation. Returns
+    /// the number of the round, or `None` if there are no such heartbeats.
     pub(super) fn begin_round(&mut self, session_timeout: Duration) -> Option<u64> {
         if self.unanswered.is_empty() {
             return None;
@@ -263,14 +297,14 @@ impl ControllerState {
         Some(self.last_round)
     }
 
-    /// The answers that may be sent, because most voters have confirmed this round.
-    pub(super) fn confirmed(&mut self, round: u64) -> Vec<(NodeId, Grant)> {
+    /// Removes and returns the leases up to this round, which a majority of voters has confirmed.
+    pub(super) fn take_confirmed_grants(&mut self, round: u64) -> Vec<(NodeId, Grant)> {
         let due = self.rounds.extract_if(..=round, |_, _| true);
         due.flat_map(|(_, grants)| grants).collect()
     }
 
-    /// Deleted topics that no node has data of any more.
-    pub(super) fn forgotten(&mut self) -> Option<Vec<TopicId>> {
+    /// The deleted topics whose data every node has dropped, so that the metadata can forget them.
+    pub(super) fn topics_to_forget(&mut self) -> Option<Vec<TopicId>> {
         let deleted = || self.image.deleted_topics().iter().copied().collect();
         let nodes = self.image.nodes().map(|(node, _)| node);
         self.deletions.due(nodes, (self.image.index().0, deleted))
