@@ -24,7 +24,7 @@ mod segments;
 mod tests;
 mod threads;
 
-use std::io;
+use std::io::{self, Read};
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -33,6 +33,7 @@ use std::time::Duration;
 use bucket::Bucket;
 use folder::Folder;
 pub use keys::{KeyId, KeyRing};
+use streambus_auth::text::{Charset, decode};
 pub use threads::StoreThreads;
 
 /// The most files of a page.
@@ -249,9 +250,11 @@ fn random<const BYTES: usize>() -> io::Result<[u8; BYTES]> {
 /// Reads a small file of the user, without its byte order mark.
 fn read_text(path: &str) -> io::Result<String> {
     const BYTES_MAX: u64 = 1 << 20;
-    let text = io::read_to_string(io::Read::take(std::fs::File::open(path)?, BYTES_MAX + 1))?;
-    if text.len() as u64 > BYTES_MAX {
+    let mut bytes = Vec::new();
+    let file = std::fs::File::open(path)?;
+    if file.take(BYTES_MAX + 1).read_to_end(&mut bytes)? as u64 > BYTES_MAX {
         return Err(io::Error::other("it has more than 1 MiB"));
     }
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let text = decode(&bytes, Charset::Utf8).map_err(io::Error::other)?;
+    Ok(text.into_owned())
 }

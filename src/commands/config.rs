@@ -7,6 +7,8 @@ use std::process::ExitCode;
 use argh::{ArgsInfo, FromArgs};
 use serde_json::{Value, json};
 use streambus::config;
+use streambus_auth::files::read_text;
+use streambus_auth::text::Charset;
 use streambus_settings::import::Directories;
 use streambus_terminal::Format;
 use streambus_terminal::files::expand_home;
@@ -73,11 +75,9 @@ pub(crate) fn run(config: &Config) -> ExitCode {
 
 fn imported(path: &str, chosen: &[String]) -> Result<String, String> {
     let expanded = expand_home(path).map_err(|error| error.to_string())?;
-    let bytes =
-        streambus_auth::files::read(expanded.as_ref()).map_err(|error| error.to_string())?;
     // Kafka reads ISO 8859-1 also if the bytes look like UTF-8, and names of users must stay.
+    let text = read_text(expanded.as_ref(), Charset::Latin1).map_err(|error| error.to_string())?;
     let path = path.to_owned();
-    let text = streambus_settings::java::latin1(&bytes);
     let directories = Directories {
         chosen,
         is_on_parents_disk,

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use serde_json::json;
+use streambus_auth::text::Charset;
 use streambus_auth::{files, random_text};
 use streambus_proto::inserted::Inserted;
 use streambus_security::authority::{Authority, NODE_SUBJECTS, PemPair};
@@ -168,9 +169,7 @@ impl Folder {
     }
 
     fn authority(&self) -> Result<Authority, String> {
-        let read = |name| {
-            files::read(&self.0.join(name)).map(|it| String::from_utf8_lossy(&it).into_owned())
-        };
+        let read = |name| files::read_text(&self.0.join(name), Charset::Utf8);
         let certificate = read("ca.pem").map_err(|error| error.to_string())?;
         let key = read("ca.key");
         let key = key.map_err(|reason| format!("{reason}; put it back while this command runs"))?;

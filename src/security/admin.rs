@@ -35,7 +35,7 @@ impl FirstAdmin {
         };
         let make = |contents: &[Content<'_>]| {
             Ok(AdminPassword {
-                text: contents[0].parse(|bytes| files::secret(bytes).map(str::to_owned))?,
+                text: contents[0].parse(files::secret)?,
                 stamp: streambus_auth::random_bytes(),
                 hashed: Default::default(),
             })

@@ -123,7 +123,7 @@ fn as_pem(
     setting: &str,
 ) -> Result<Vec<u8>, SecurityError> {
     let password = match passwords.iter().find(|it| it.file.setting == setting) {
-        Some(file) => file.parse(|bytes| files::secret(bytes).map(str::to_owned))?,
+        Some(file) => file.parse(files::secret)?,
         None => String::new(),
     };
     let open = if content.file.setting.ends_with("ca_file") {

@@ -126,7 +126,7 @@ impl NodeSecret {
                 ));
             }
             // `security.tls_cipher_suites` may allow only suites that need an RSA key.
-            let key = SecretKey::derive(secret, &Ciphers::default());
+            let key = SecretKey::derive(&secret, &Ciphers::default());
             key.map_err(|error| format!("gives no key: {error}"))
         };
         let make = move |contents: &[Content<'_>]| contents[0].parse(parse);

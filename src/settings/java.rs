@@ -47,11 +47,6 @@ impl Property {
     }
 }
 
-/// The text of bytes in ISO 8859-1, which is how Kafka reads its properties.
-pub fn latin1(bytes: &[u8]) -> String {
-    bytes.iter().copied().map(char::from).collect()
-}
-
 /// The entries of a file of properties, in order. Of two with one key, the last counts.
 pub fn properties(text: &str) -> Vec<Property> {
     let text = text.replace("\r\n", "\n");
@@ -320,7 +315,7 @@ mod tests {
             "A { M required u='\\377' /* */ p=ü; };",
         ];
         streambus_shards::sim::mutated(&samples.map(Vec::from), |bytes| {
-            let text = latin1(bytes);
+            let text = String::from_utf8_lossy(bytes);
             let lines = 1 + text.matches(['\n', '\r']).count();
             for one in properties(&text) {
                 assert!(

@@ -10,6 +10,7 @@ use axum::http::request::Parts;
 use axum::response::{IntoResponse, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use streambus_auth::text::{Charset, decode};
 use streambus_client::blocking::Client;
 use streambus_operations::int64::to_json;
 use streambus_operations::preview::Preview;
@@ -295,9 +296,13 @@ impl<T: DeserializeOwned + Send + 'static, const KIB: usize> FromRequest<Arc<Api
                 })?;
         let is_small = bytes.len() <= PARSED_HERE_BYTES_MAX;
         let parse = move || {
-            let text = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(&bytes);
-            let wrong = |error| ApiError::bad_request(format!("the body is refused: {error}"));
-            serde_json::from_slice(text).map(Body).map_err(wrong)
+            let refused = |why: &dyn std::fmt::Display| {
+                ApiError::bad_request(format!("the body is refused: {why}"))
+            };
+            let text = decode(&bytes, Charset::Utf8).map_err(|error| refused(&error))?;
+            serde_json::from_str(&text)
+                .map(Body)
+                .map_err(|error| refused(&error))
         };
         if is_small {
             return parse();

@@ -23,8 +23,7 @@ pub(crate) fn read(file: Option<&str>, user: &str, is_new: bool) -> Result<Strin
             let mut bytes = Vec::new();
             let mut some = stdin().take(2 * PASSWORD_BYTES_MAX as u64 + 8);
             some.read_to_end(&mut bytes).map_err(CliError::Input)?;
-            let read = files::secret(&files::without_mark(bytes)).map(str::to_owned);
-            read.map_err(|reason| {
+            files::secret(&bytes).map_err(|reason| {
                 format!("the password on standard input {reason}, or use --password-file")
             })
         }

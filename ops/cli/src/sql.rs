@@ -9,6 +9,7 @@ mod worker;
 
 use std::io::Read;
 
+use streambus_auth::text::{Charset, decode};
 use streambus_sql::Plan;
 use streambus_terminal::output::plain;
 
@@ -34,12 +35,13 @@ fn read_sql(path: &str) -> Result<String, CliError> {
         "-" => Box::new(std::io::stdin()),
         _ => Box::new(std::fs::File::open(path).map_err(|error| refused(&error))?),
     };
-    let mut text = String::new();
-    let read = file.take(FILE_BYTES_MAX + 1).read_to_string(&mut text);
+    let mut bytes = Vec::new();
+    let read = file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes);
     if read.map_err(|error| refused(&error))? as u64 > FILE_BYTES_MAX {
         return Err(refused(&"it has more than 1 MiB"));
     }
-    Ok(text.trim_start_matches('\u{feff}').to_owned())
+    let text = decode(&bytes, Charset::Utf8).map_err(|error| refused(&error))?;
+    Ok(text.into_owned())
 }
 
 /// Plans a text. The error shows the line and points at the place.

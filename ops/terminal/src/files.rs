@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use streambus_auth::text::{self, Charset, EncodingError};
+
 /// How people write the home directory. No shell expands these in a file, or after `--flag=`.
 const HOME_NAMES: [&str; 3] = ["~", "$HOME", "${HOME}"];
 
@@ -23,17 +25,6 @@ pub enum HomeError {
 pub struct WriteError {
     path: PathBuf,
     cause: io::Error,
-}
-
-/// Why bytes are no text.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum EncodingError {
-    /// They only begin as UTF-16.
-    #[error("it is damaged UTF-16; save it as UTF-8")]
-    DamagedUtf16,
-    /// This line, counted from 1, has another encoding.
-    #[error("line {0} is not UTF-8; save the file as UTF-8")]
-    NotUtf8(usize),
 }
 
 /// Replaces `~` or `$HOME` at the start of a path by the home directory. A path that exists as it
@@ -99,38 +90,12 @@ pub fn write_private(path: &Path, text: &str) -> Result<(), WriteError> {
     })
 }
 
-/// Whether these bytes begin with a byte order mark of UTF-16.
-pub fn is_utf16(bytes: &[u8]) -> bool {
-    matches!(bytes, [0xff, 0xfe, ..] | [0xfe, 0xff, ..])
-}
-
-/// The text of a file of Java's properties. It may also be ISO 8859-1.
-pub fn decode_properties(bytes: &[u8]) -> String {
-    decode(bytes).unwrap_or_else(|_| streambus_settings::java::latin1(bytes))
-}
-
-/// The text of a file, without its byte order mark.
+/// The text of a file, without its byte order mark. Every line ends in `\n`, if it has an end.
 ///
 /// # Errors
 /// Why the bytes are no text.
 pub fn decode(bytes: &[u8]) -> Result<String, EncodingError> {
-    let text = if is_utf16(bytes) {
-        let unit = match bytes[0] {
-            0xff => u16::from_le_bytes,
-            _ => u16::from_be_bytes,
-        };
-        let (pairs, rest) = bytes.as_chunks::<2>();
-        let units: Vec<u16> = pairs.iter().copied().map(unit).collect();
-        let text = String::from_utf16(&units).ok().filter(|_| rest.is_empty());
-        text.ok_or(EncodingError::DamagedUtf16)?
-    } else {
-        String::from_utf8(bytes.to_vec()).map_err(|error| {
-            let before = &bytes[..error.utf8_error().valid_up_to()];
-            let line = before.split(|byte| *byte == b'\n').count();
-            EncodingError::NotUtf8(line)
-        })?
-    };
-    let text = text.trim_start_matches('\u{feff}');
+    let text = text::decode(bytes, Charset::Utf8)?;
     Ok(text.replace("\r\n", "\n").replace('\r', "\n"))
 }
 
@@ -160,16 +125,11 @@ mod tests {
     }
 
     #[test]
-    fn another_encoding_is_refused_with_its_line() {
-        let error = decode(b"a\nb\xe4\n").unwrap_err().to_string();
-        assert!(error.starts_with("line 2 is not UTF-8"), "{error}");
-        assert!(decode(b"\xff\xfea").is_err());
-    }
-
-    #[test]
     fn any_bytes_of_a_text_mean_the_same_however_they_are_saved() {
         mutated(&["a,1\nü😀\n".into()], |bytes| {
             let Ok(text) = decode(bytes) else { return };
+            // Only the first mark is removed.
+            let text = text.trim_start_matches('\u{feff}');
             let windows = format!("\u{feff}{}", text.replace('\n', "\r\n"));
             let wide = |unit: fn(u16) -> [u8; 2]| windows.encode_utf16().flat_map(unit).collect();
             let saved: [Vec<u8>; 4] = [

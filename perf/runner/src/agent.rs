@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
+use streambus_terminal::files::decode;
 
 use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
@@ -45,8 +46,9 @@ enum AgentRequest {
 /// Reads a token, which is the file's text without the space around it.
 pub(crate) fn read_token(path: &Path) -> Result<String, PerfError> {
     let name = path.display();
-    let text = std::fs::read_to_string(path).cannot(format_args!("read the token in {name}"))?;
-    let text = text.trim_start_matches('\u{feff}');
+    let text = std::fs::read(path)
+        .and_then(|bytes| decode(&bytes).map_err(std::io::Error::other))
+        .cannot(format_args!("read the token in {name}"))?;
     if !TOKEN_BYTES.contains(&text.trim().len()) {
         return Err(PerfError::Usage(format!(
             "the token in {name} must have 16 to 1,024 characters; `openssl rand -hex 16` makes one"

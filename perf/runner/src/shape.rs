@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use crc_fast::{CrcAlgorithm, Digest};
 use serde::{Serialize, Serializer};
+use streambus_auth::text::{Charset, decode};
 use streambus_proto::records::Codec;
 
 use crate::units::SECOND_NS;
@@ -130,8 +131,9 @@ impl Shape {
                 }
                 _ => {}
             }
-            let text = String::from_utf8_lossy(&line);
-            let text = text.trim_start_matches('\u{feff}').trim();
+            let text = decode(&line, Charset::Utf8)
+                .map_err(|_| format!("line {number}: a shape is text in UTF-8; save it as that"))?;
+            let text = text.trim();
             if !text.is_empty() && !text.starts_with('#') {
                 digest.update(text.as_bytes());
                 digest.update(b"\n");

@@ -4,9 +4,10 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 
+use crate::text::{self, Charset, EncodingError};
+
 /// More than a bundle of all public authorities.
 const FILE_BYTES_MAX: u64 = 4 << 20;
-const BOM: &[u8] = b"\xef\xbb\xbf";
 
 /// Why a file can't be used. It never shows the content.
 #[derive(Debug, thiserror::Error)]
@@ -17,6 +18,9 @@ pub enum FileError {
     /// It is larger than any secret or bundle of certificates.
     #[error("{0} has more than {FILE_BYTES_MAX} bytes; name the right file")]
     TooLarge(PathBuf),
+    /// Its bytes are malformed.
+    #[error("{0} can't be read: {1}")]
+    Malformed(PathBuf, EncodingError),
     /// Its content is no secret.
     #[error("{0} {1}")]
     NoSecret(PathBuf, SecretError),
@@ -25,7 +29,7 @@ pub enum FileError {
 /// Why bytes are no password or token. The message follows the name of their source.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SecretError {
-    /// They are not UTF-8.
+    /// They are malformed in their encoding.
     #[error("is not text; save it as UTF-8")]
     NotText,
     /// They have nothing but line breaks.
@@ -36,48 +40,55 @@ pub enum SecretError {
     SeveralLines,
 }
 
-/// The content of a file, without a byte order mark.
+/// Reads a file that may be text or binary, such as PEM or a key store. Text with a byte order mark
+/// is returned as UTF-8, without the mark.
 ///
 /// # Errors
 /// The path and what is wrong with it.
 pub fn read(path: &Path) -> Result<Vec<u8>, FileError> {
+    let bytes = read_bytes(path)?;
+    if !text::has_mark(&bytes) {
+        return Ok(bytes);
+    }
+    decode_file(path, &bytes, Charset::Utf8).map(String::into_bytes)
+}
+
+/// Reads a text file. `charset` is its encoding, unless it has a byte order mark.
+///
+/// # Errors
+/// The path and what is wrong with it.
+pub fn read_text(path: &Path, charset: Charset) -> Result<String, FileError> {
+    decode_file(path, &read_bytes(path)?, charset)
+}
+
+fn read_bytes(path: &Path) -> Result<Vec<u8>, FileError> {
     let mut bytes = Vec::new();
     let read =
         File::open(path).and_then(|file| file.take(FILE_BYTES_MAX + 1).read_to_end(&mut bytes));
     match read {
         Err(error) => Err(FileError::Unreadable(path.to_owned(), error)),
         Ok(count) if count as u64 > FILE_BYTES_MAX => Err(FileError::TooLarge(path.to_owned())),
-        Ok(_) => Ok(without_mark(bytes)),
+        Ok(_) => Ok(bytes),
     }
 }
 
-/// PowerShell writes UTF-16, and Notepad writes a mark before UTF-8.
-pub fn without_mark(bytes: Vec<u8>) -> Vec<u8> {
-    if let Some(wide) = bytes.strip_prefix(b"\xff\xfe") {
-        let units: Vec<u16> = wide
-            .as_chunks()
-            .0
-            .iter()
-            .copied()
-            .map(u16::from_le_bytes)
-            .collect();
-        if let Ok(text) = String::from_utf16(&units) {
-            return text.into_bytes();
-        }
+fn decode_file(path: &Path, bytes: &[u8], charset: Charset) -> Result<String, FileError> {
+    match text::decode(bytes, charset) {
+        Ok(text) => Ok(text.into_owned()),
+        Err(reason) => Err(FileError::Malformed(path.to_owned(), reason)),
     }
-    bytes.strip_prefix(BOM).map(<[u8]>::to_vec).unwrap_or(bytes)
 }
 
 /// The password or token in a file: its one line, without the line break.
 ///
 /// # Errors
 /// What is wrong. It never shows the content.
-pub fn secret(content: &[u8]) -> Result<&str, SecretError> {
-    let text = str::from_utf8(content).map_err(|_| SecretError::NotText)?;
+pub fn secret(content: &[u8]) -> Result<String, SecretError> {
+    let text = text::decode(content, Charset::Utf8).map_err(|_| SecretError::NotText)?;
     match text.trim_end_matches(['\r', '\n']) {
         "" => Err(SecretError::Empty),
-        text if text.contains(['\n', '\0']) => Err(SecretError::SeveralLines),
-        text => Ok(text),
+        line if line.contains(['\n', '\0']) => Err(SecretError::SeveralLines),
+        line => Ok(line.to_owned()),
     }
 }
 
@@ -86,9 +97,7 @@ pub fn secret(content: &[u8]) -> Result<&str, SecretError> {
 /// # Errors
 /// The path and what is wrong with it.
 pub fn read_secret(path: &Path) -> Result<String, FileError> {
-    let content = read(path)?;
-    let secret = secret(&content).map_err(|reason| FileError::NoSecret(path.to_owned(), reason))?;
-    Ok(secret.to_owned())
+    secret(&read_bytes(path)?).map_err(|reason| FileError::NoSecret(path.to_owned(), reason))
 }
 
 #[cfg(test)]
@@ -97,16 +106,17 @@ mod tests {
 
     #[test]
     fn a_secret_is_the_same_however_it_was_saved() {
-        let saved: [&[u8]; 4] = [
+        let saved: [&[u8]; 5] = [
             b"p w ",
             b"p w \n\n",
             b"\xef\xbb\xbfp w \r\n",
             b"\xff\xfep\0 \0w\0 \0\n\0",
+            b"\xfe\xff\0p\0 \0w\0 \0\n",
         ];
         for bytes in saved {
-            assert_eq!(secret(&without_mark(bytes.to_vec())), Ok("p w "));
+            assert_eq!(secret(bytes).as_deref(), Ok("p w "));
         }
-        for wrong in [&b""[..], b"\r\n", b"a\nb", b"\xff"] {
+        for wrong in [&b""[..], b"\r\n", b"a\nb", b"\xff", b"\xff\xfep\0w"] {
             assert!(secret(wrong).is_err(), "{wrong:?}");
         }
     }

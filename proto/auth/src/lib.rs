@@ -7,6 +7,7 @@ mod certificate;
 pub mod files;
 pub mod scram;
 mod sealing;
+pub mod text;
 pub mod tls;
 mod tls_error;
 mod verifier;

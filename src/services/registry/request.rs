@@ -3,7 +3,9 @@
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use serde::Deserialize;
+use serde::de::DeserializeOwned;
 use serde_json::Value;
+use streambus_auth::text::{Charset, decode};
 use streambus_schemas::{DEPENDENCIES_MAX, Format, Level, Policy, Reference, SchemaId};
 
 use crate::error::{Code, Result, short};
@@ -193,9 +195,10 @@ pub(crate) fn unescaped(text: &str) -> Result<String> {
     String::from_utf8(bytes).map_err(|_| wrong())
 }
 
-fn body<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<T> {
-    let bytes = bytes.strip_prefix("\u{feff}".as_bytes()).unwrap_or(bytes);
-    from_json(bytes).map_err(|why| {
+fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
+    let text = decode(bytes, Charset::Utf8).map_err(|error| error.to_string());
+    let parsed = text.and_then(|text| from_json(text.as_bytes()));
+    parsed.map_err(|why| {
         Code::BadRequest.because(format!(
             "The body is not the JSON that this call takes: {}",
             short(&why)

@@ -282,7 +282,7 @@ fn each_name_of_kafka_has_an_answer_and_each_answer_names_a_setting() {
 #[test]
 fn no_file_opens_a_listener_that_has_a_login() {
     streambus_shards::sim::mutated(&[SECURED.into()], |bytes| {
-        let text = crate::java::latin1(bytes);
+        let text = String::from_utf8_lossy(bytes);
         let Ok(done) = import(&text) else { return };
         let has = |key| {
             done.settings

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
+use streambus_auth::text::is_utf16;
 use streambus_client::blocking::{Acks, Client};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
@@ -14,7 +15,6 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::{Codec, Header, NewRecord};
 use streambus_schemas::subjects::context_of;
 use streambus_terminal::bootstrap::local_broker;
-use streambus_terminal::files::is_utf16;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
 

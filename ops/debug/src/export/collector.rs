@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use axum::http::{HeaderMap, HeaderName, HeaderValue, Uri};
 use streambus_auth::files;
+use streambus_auth::text::Charset;
 use streambus_auth::tls;
 use streambus_settings::tracing::{SpanExporter, TracingConfig};
 use streambus_settings::urls::without_secrets;
@@ -48,7 +49,7 @@ impl Collector {
             }
         }
         if let Some(path) = &settings.headers_file {
-            let read = files::read(Path::new(path))
+            let read = files::read_text(Path::new(path), Charset::Utf8)
                 .map_err(|error| error.to_string())
                 .and_then(|all| add_lines(&mut headers, &all));
             read.map_err(|reason| {
@@ -113,8 +114,8 @@ fn add_header(headers: &mut HeaderMap, name: &str, value: &str) -> Option<()> {
 }
 
 /// An error names only the number of a line, because the line may hold a secret.
-fn add_lines(headers: &mut HeaderMap, file: &[u8]) -> Result<(), String> {
-    for (number, line) in (1..).zip(String::from_utf8_lossy(file).lines().map(str::trim)) {
+fn add_lines(headers: &mut HeaderMap, file: &str) -> Result<(), String> {
+    for (number, line) in (1..).zip(file.lines().map(str::trim)) {
         if !line.is_empty() && !line.starts_with('#') {
             let header = line.split_once(':');
             let added = header.and_then(|(name, value)| add_header(headers, name, value));
@@ -219,9 +220,9 @@ mod tests {
     #[test]
     fn headers_are_read_and_never_shown() {
         let mut headers = HeaderMap::new();
-        add_lines(&mut headers, b"# A token\r\n\r\nX-Key:  a:b \r\n").unwrap();
+        add_lines(&mut headers, "# A token\r\n\r\nX-Key:  a:b \r\n").unwrap();
         assert_eq!(headers["x-key"], "a:b");
-        let refused = add_lines(&mut headers, b"\nhush").unwrap_err();
+        let refused = add_lines(&mut headers, "\nhush").unwrap_err();
         assert!(refused.starts_with("line 2 ") && !refused.contains("hush"));
         let read = pairs("a = x%20y%3d ,broken,b=5%,c=%zz");
         let read: Vec<_> = read.iter().map(|(key, value)| (&**key, &**value)).collect();

@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use streambus_auth::text::{self, Charset};
 use streambus_settings::java::{self, JaasLogin};
 use toml::Table;
 
 use super::providers::resolved;
-use crate::files::{decode_properties, read_text};
+use crate::files::read_text;
 
 /// Their names, and ours. Others tune a client, and say nothing about how it connects.
 const KEYS: [(&str, &str); 21] = [
@@ -32,6 +33,20 @@ const KEYS: [(&str, &str); 21] = [
     ("sasl.username", "user"),
     ("sasl.password", "password"),
 ];
+/// Keys that librdkafka has and Java lacks.
+const LIBRDKAFKA_KEYS: [&str; 11] = [
+    "sasl.kerberos.keytab",
+    "sasl.kerberos.principal",
+    "sasl.mechanisms",
+    "sasl.password",
+    "sasl.username",
+    "ssl.ca.location",
+    "ssl.ca.pem",
+    "ssl.certificate.location",
+    "ssl.certificate.pem",
+    "ssl.key.location",
+    "ssl.key.pem",
+];
 const PROTOCOL: &str = "security.protocol";
 const JAAS: &str = "sasl.jaas.config";
 const HOST_CHECK: &str = "ssl.endpoint.identification.algorithm";
@@ -42,13 +57,22 @@ type Properties = BTreeMap<String, String>;
 /// The keys of a profile. `None` if the file has none of these clients' settings. `java_options` is
 /// the value of `KAFKA_OPTS`. An error never shows a password.
 pub(super) fn translate(bytes: &[u8], java_options: &str) -> Option<Result<Table, String>> {
-    let mut all = java::properties(&decode_properties(bytes));
-    let is_theirs = |key: &str| key == PROTOCOL || KEYS.iter().any(|(theirs, _)| *theirs == key);
-    all.iter().find(|it| is_theirs(&it.key))?;
-    // Only Java has this key, and it reads ISO 8859-1 also if the bytes look like UTF-8.
-    let for_java = java::properties(&java::latin1(bytes));
-    all.extend(for_java.into_iter().filter(|it| it.key == JAAS));
-    Some(used(all).and_then(|given| profile(&given, java_options)))
+    let read = |charset| text::decode(bytes, charset).map(|text| java::properties(&text));
+    // The caller reports malformed bytes when it tries the file as TOML.
+    let as_java = read(Charset::Latin1).ok()?;
+    let has = |key: &str| as_java.iter().any(|it| it.key == key);
+    if !has(PROTOCOL) && !KEYS.iter().any(|(theirs, _)| has(theirs)) {
+        return None;
+    }
+    // librdkafka sends the bytes of its file unchanged, and brokers read a login as UTF-8.
+    let is_for_librdkafka = !has(JAAS) && LIBRDKAFKA_KEYS.into_iter().any(has);
+    let all = if is_for_librdkafka {
+        read(Charset::Utf8).map_err(|error| error.to_string())
+    } else {
+        Ok(as_java)
+    };
+    let given = all.and_then(used);
+    Some(given.and_then(|given| profile(&given, java_options)))
 }
 
 /// The values that say how to connect, trimmed and without placeholders.
@@ -301,6 +325,10 @@ mod tests {
             (jaas("b; M required").into_bytes(), "it has 2 logins"),
             (Vec::new(), "f g"),
             ("sasl.username=ü\nsasl.password=d".into(), "ü d"),
+            (
+                b"sasl.username=\xfc\nsasl.password=d".to_vec(),
+                "line 3 is not UTF-8",
+            ),
         ] {
             let head = b"security.protocol=SASL_SSL\nsasl.mechanism=PLAIN\n";
             let found = translate(&[head, &text[..]].concat(), &options).unwrap();
@@ -311,6 +339,25 @@ mod tests {
             };
             let found = found.map_or_else(|why| why, login);
             assert!(found.contains(expected), "{found} is not {expected}");
+        }
+    }
+
+    #[test]
+    fn a_file_of_java_is_latin1_unless_it_has_a_byte_order_mark() {
+        let text = format!(
+            "{PROTOCOL}=SASL_SSL\nsasl.mechanism=PLAIN\nssl.truststore.location=/no/ü\n\
+            {JAAS}=M required username=a password=\"ü\";"
+        );
+        let marked = format!("\u{feff}{text}");
+        let utf16: Vec<u8> = marked.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        for (bytes, letter) in [
+            (text.as_bytes(), "Ã¼"),
+            (marked.as_bytes(), "ü"),
+            (&utf16[..], "ü"),
+        ] {
+            let found = translate(bytes, "").unwrap().unwrap();
+            assert_eq!(found["password"].as_str(), Some(letter));
+            assert_eq!(found["ca_file"].as_str().unwrap(), format!("/no/{letter}"));
         }
     }
 

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use streambus_auth::files;
+use streambus_auth::text::Charset;
 use streambus_settings::java::properties;
 use streambus_settings::value::list_items;
 
@@ -33,10 +34,9 @@ pub(super) fn resolved(value: &str, given: &BTreeMap<String, String>) -> Result<
 
 fn look_up(class: &str, place: &str) -> Result<String, String> {
     let (path, key) = place.split_once(':').unwrap_or(("", place));
-    let read = |path: &Path| {
-        let bytes = files::read(path).map_err(|error| error.to_string())?;
-        String::from_utf8(bytes).map_err(|_| format!("{} is not UTF-8", path.display()))
-    };
+    // Kafka's providers read UTF-8, also from a file of properties.
+    let read =
+        |path: &Path| files::read_text(path, Charset::Utf8).map_err(|error| error.to_string());
     match class.strip_prefix(PACKAGE) {
         Some("FileConfigProvider") => {
             let all = properties(&read(Path::new(path))?);
