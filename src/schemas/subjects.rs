@@ -1,22 +1,29 @@
 //! Subjects in the paths and answers of a registry's REST API.
 
-use std::fmt::Write as _;
-
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use serde_json::Value;
 
 use crate::Reference;
 
+/// All but the unreserved characters of RFC 3986.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC
+    .remove(b'-')
+    .remove(b'_')
+    .remove(b'.')
+    .remove(b'~');
+
 /// A part of a URL, with percent escapes.
 pub fn escaped(text: &str) -> String {
-    let mut escaped = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.~".contains(&byte) {
-            escaped.push(byte.into());
-        } else {
-            let _ = write!(escaped, "%{byte:02X}");
-        }
-    }
-    escaped
+    utf8_percent_encode(text, ESCAPED).to_string()
+}
+
+/// A part of a URL without its percent escapes. `None` if an escape is broken, or the result is not
+/// UTF-8.
+pub fn unescaped(text: &str) -> Option<String> {
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    // The library keeps a broken escape as it is. Each valid one shortens the text by two bytes.
+    let is_valid = decoded.len() + 2 * text.matches('%').count() == text.len();
+    is_valid.then(|| decoded.into_owned())
 }
 
 /// The `:.context:` in front of a subject, or nothing.
@@ -52,6 +59,10 @@ mod tests {
     #[test]
     fn names_stay_names_in_a_url() {
         assert_eq!(escaped("a/b é?%.x"), "a%2Fb%20%C3%A9%3F%25.x");
+        assert_eq!(unescaped("a%2fb+%C3%A9%25").unwrap(), "a/b+é%");
+        for wrong in ["%", "%4", "%zz", "%+1", "%%41", "%C3", "%é"] {
+            assert_eq!(unescaped(wrong), None, "{wrong}");
+        }
         for (subject, expected) in [("p", ":.x:p"), (":.y:p", ":.y:p"), (":.:p", "p")] {
             assert_eq!(referenced(":.x:w", subject), expected);
         }

@@ -1,12 +1,12 @@
 //! Calls a node's HTTP routes.
 
-use std::fmt::Write as _;
 use std::io::{BufRead, BufReader, Lines, Read};
 use std::path::Path;
 use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use streambus_auth::tls::Ciphers;
 use ureq::http::{Request, Response};
@@ -214,13 +214,5 @@ pub fn column(page: &Value, field: &str) -> Value {
 
 /// A text as one part of a path or a query.
 pub fn escaped(text: &str) -> String {
-    let mut all = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() {
-            all.push(byte.into());
-        } else {
-            write!(all, "%{byte:02X}").unwrap();
-        }
-    }
-    all
+    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }

@@ -1,13 +1,13 @@
 //! The Kubernetes API, with objects as plain JSON.
 
 use std::convert::Infallible;
-use std::fmt::Write as _;
 use std::pin::pin;
 use std::time::Duration;
 
 use base64::Engine as _;
 use futures_util::StreamExt as _;
 use http::{Method, Request, header::CONTENT_TYPE};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::{Value, json};
 use tokio::sync::Notify;
 use tokio::time::{sleep, timeout};
@@ -118,15 +118,8 @@ impl Object for Value {
 
 /// Text as one part of a path or a query.
 pub(crate) fn escaped(text: &str) -> String {
-    let mut out = String::new();
-    for byte in text.bytes() {
-        if byte.is_ascii_alphanumeric() || b"-_.".contains(&byte) {
-            out.push(char::from(byte));
-        } else {
-            write!(out, "%{byte:02X}").expect("a string takes any text");
-        }
-    }
-    out
+    const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.');
+    utf8_percent_encode(text, ESCAPED).to_string()
 }
 
 /// One value of a Secret. It has no `Debug`, so that it reaches no log.

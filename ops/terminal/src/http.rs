@@ -13,7 +13,7 @@ use base64::engine::general_purpose::STANDARD;
 use streambus_auth::rustls::ClientConfig;
 use streambus_client::security::Login;
 use ureq::Agent;
-use ureq::http::{Request, StatusCode, header};
+use ureq::http::{Request, StatusCode, Uri, header};
 use ureq::unversioned::resolver::DefaultResolver;
 
 use loopback::LoopbackOnly;
@@ -45,37 +45,35 @@ impl Url {
     /// # Errors
     /// What is wrong. It does not repeat the text, which may hold a password.
     pub fn parse(text: &str) -> Result<Url, &'static str> {
-        let (has_tls, rest) = match text.split_once("://").unwrap_or(("http", text)) {
-            ("http", rest) => (false, rest),
-            ("https", rest) => (true, rest),
-            _ => return Err("it must begin with http:// or https://"),
-        };
-        if rest.contains('@') {
+        const MALFORMED: &str = "it must be one URL with a host, without spaces or a query";
+        if text.contains('@') {
             return Err("a login belongs in the profile");
         }
-        if !rest
-            .bytes()
-            .all(|byte| byte.is_ascii_graphic() && !b"?#,".contains(&byte))
-        {
-            return Err("it must be one URL, without spaces or a query");
+        // `Uri` accepts all of these, but here they are a mistake or a list of URLs.
+        if !text.is_ascii() || text.contains(['?', '#', ',']) {
+            return Err(MALFORMED);
         }
-        let (authority, base) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
-        let (host, port) = match authority
-            .rsplit_once(':')
-            .filter(|_| !authority.ends_with(']'))
-        {
-            Some((host, port)) => (host, port.parse().map_err(|_| "its port is no number")?),
-            None => (authority, if has_tls { 443 } else { 80 }),
+        let has_scheme = text.contains("://");
+        let prefix = if has_scheme { "" } else { "http://" };
+        let uri: Uri = format!("{prefix}{text}").parse().map_err(|_| MALFORMED)?;
+        let (has_tls, default_port) = match uri.scheme_str() {
+            Some("http") => (false, 80),
+            Some("https") => (true, 443),
+            _ => return Err("it must begin with http:// or https://"),
         };
-        if host.is_empty() {
-            return Err("it has no host");
-        }
+        let authority = uri.authority().filter(|it| !it.host().is_empty());
+        let authority = authority.ok_or(MALFORMED)?;
+        let port = if authority.as_str() == authority.host() {
+            default_port
+        } else {
+            authority.port_u16().ok_or("its port is no number")?
+        };
         Ok(Url {
             has_tls,
-            has_scheme: text.contains("://"),
-            host: host.to_owned(),
+            has_scheme,
+            host: authority.host().to_owned(),
             port,
-            base: base.trim_end_matches('/').to_owned(),
+            base: uri.path().trim_end_matches('/').to_owned(),
         })
     }
 }
@@ -399,6 +397,10 @@ mod tests {
             "ftp://a",
             "http://u:p@a",
             "http://a:x",
+            "http://a:65536",
+            "http://:1",
+            "http://a b",
+            "http://a/?b",
             "a:1,b:2",
             "http://a/\r\nX: y",
         ] {

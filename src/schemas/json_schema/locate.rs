@@ -5,6 +5,7 @@ use std::rc::Rc;
 
 use crate::error::{brief, extended};
 use crate::json::Json;
+use crate::subjects::unescaped;
 
 /// The longest URI that a subschema can have. Nested `$id`s add up.
 const URI_BYTES_MAX: usize = 2_048;
@@ -204,16 +205,4 @@ fn resolved(base: &str, uri: &str) -> String {
         }
     }
     format!("{origin}{}", steps.join("/"))
-}
-
-/// Undoes percent-encoding.
-fn unescaped(text: &str) -> Option<String> {
-    let mut parts = text.split('%');
-    let mut bytes = parts.next()?.as_bytes().to_vec();
-    for part in parts {
-        let (digits, rest) = part.split_at_checked(2)?;
-        bytes.push(u8::from_str_radix(digits, 16).ok()?);
-        bytes.extend(rest.as_bytes());
-    }
-    String::from_utf8(bytes).ok()
 }

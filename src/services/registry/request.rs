@@ -179,20 +179,9 @@ impl Options {
 
 /// A part of a URL without its percent escapes.
 pub(crate) fn unescaped(text: &str) -> Result<String> {
-    let wrong =
-        || Code::BadRequest.because(format!("{:?} is not percent-encoded UTF-8", short(text)));
-    let mut bytes = Vec::with_capacity(text.len());
-    let mut rest = text.bytes();
-    while let Some(byte) = rest.next() {
-        if byte != b'%' {
-            bytes.push(byte);
-            continue;
-        }
-        let mut digit = || u8::try_from(char::from(rest.next()?).to_digit(16)?).ok();
-        let (high, low) = digit().zip(digit()).ok_or_else(wrong)?;
-        bytes.push(high * 16 + low);
-    }
-    String::from_utf8(bytes).map_err(|_| wrong())
+    streambus_schemas::subjects::unescaped(text).ok_or_else(|| {
+        Code::BadRequest.because(format!("{:?} is not percent-encoded UTF-8", short(text)))
+    })
 }
 
 fn body<T: DeserializeOwned>(bytes: &[u8]) -> Result<T> {
