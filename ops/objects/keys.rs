@@ -5,6 +5,7 @@ use std::{fmt, io};
 use aws_lc_rs::hmac;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER_PERMISSIVE;
 
 use crate::StoreRefusal;
 
@@ -85,9 +86,8 @@ impl KeyRing {
 }
 
 fn decoded(word: &str) -> Option<[u8; KEY_BYTES]> {
-    let bytes = if word.len() == 2 * KEY_BYTES && word.bytes().all(|it| it.is_ascii_hexdigit()) {
-        let byte = |at| u8::from_str_radix(&word[2 * at..][..2], 16).ok();
-        (0..KEY_BYTES).map(byte).collect()
+    let bytes = if word.len() == 2 * KEY_BYTES {
+        HEXLOWER_PERMISSIVE.decode(word.as_bytes()).ok()
     } else {
         STANDARD.decode(word).ok()
     };

@@ -2,6 +2,9 @@
 
 use std::fmt;
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+
 /// Declares a type for a number.
 macro_rules! number {
     ($(#[doc = $doc:literal] $name:ident($inner:ty);)*) => {$(
@@ -49,44 +52,15 @@ impl TopicId {
 
     /// Parses the text that [`fmt::Display`] writes.
     pub fn parse(text: &str) -> Option<TopicId> {
-        if text.len() != 22 {
-            return None;
-        }
-        let mut bits = 0_u128;
-        for (place, byte) in text.bytes().enumerate() {
-            let six = u128::try_from(ALPHABET.iter().position(|letter| *letter == byte)?).ok()?;
-            // 22 characters hold 132 bits. The last four bits must be zero.
-            if place < 21 {
-                bits = bits << 6 | six;
-            } else if six.trailing_zeros() >= 4 {
-                bits = bits << 2 | six >> 4;
-            } else {
-                return None;
-            }
-        }
-        Some(TopicId(bits.to_be_bytes()))
+        let bytes = URL_SAFE_NO_PAD.decode(text).ok()?;
+        bytes.try_into().ok().map(TopicId)
     }
 }
 
-/// Base64 for URLs (RFC 4648 §5), as Kafka prints ids.
-const ALPHABET: &[u8; 64] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
-
+/// Base64 for URLs (RFC 4648 §5) without padding, as Kafka prints ids.
 impl fmt::Display for TopicId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let bits = u128::from_be_bytes(self.0);
-        let mut text = String::with_capacity(22);
-        for place in 0..22_u32 {
-            let six = if place < 21 {
-                bits >> (122 - 6 * place)
-            } else {
-                bits << 4
-            } & 0x3f;
-            let letter = usize::try_from(six)
-                .ok()
-                .and_then(|place| ALPHABET.get(place));
-            text.push(char::from(*letter.unwrap_or(&b'A')));
-        }
-        f.write_str(&text)
+        f.write_str(&URL_SAFE_NO_PAD.encode(self.0))
     }
 }
 

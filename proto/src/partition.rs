@@ -15,10 +15,8 @@ pub struct PartitionKey {
 
 impl fmt::Display for PartitionKey {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for byte in self.topic.0 {
-            write!(formatter, "{byte:02x}")?;
-        }
-        write!(formatter, "-{}", self.index)
+        let topic = u128::from_be_bytes(self.topic.0);
+        write!(formatter, "{topic:032x}-{}", self.index)
     }
 }
 

@@ -89,14 +89,11 @@ impl Spelling {
         }
     }
 
-    /// The bytes of a UUID in its usual text.
+    /// The bytes of a UUID in its usual text. Its hyphens may be anywhere, or missing.
     pub fn uuid(text: &str) -> Option<[u8; 16]> {
         let digits = (text.len() <= 36).then(|| text.replace('-', ""))?;
-        let is_valid = digits.len() == 32 && !digits.starts_with('+');
-        u128::from_str_radix(&digits, 16)
-            .ok()
-            .filter(|_| is_valid)
-            .map(u128::to_be_bytes)
+        let uuid: uuid::fmt::Simple = digits.parse().ok()?;
+        Some(uuid.into_uuid().into_bytes())
     }
 }
 

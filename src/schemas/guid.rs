@@ -6,6 +6,8 @@ use std::str::FromStr;
 use md5::{Digest, Md5};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
+use uuid::Uuid;
+use uuid::fmt::Hyphenated;
 
 use crate::Reference;
 use crate::error::brief;
@@ -76,15 +78,7 @@ fn absorb(hash: &mut Md5, value: &Value, with_members: bool) {
 
 impl fmt::Display for Guid {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (index, byte) in self.0.iter().enumerate() {
-            let dash = if matches!(index, 4 | 6 | 8 | 10) {
-                "-"
-            } else {
-                ""
-            };
-            write!(formatter, "{dash}{byte:02x}")?;
-        }
-        Ok(())
+        write!(formatter, "{}", Uuid::from_bytes(self.0).hyphenated())
     }
 }
 
@@ -99,10 +93,10 @@ impl FromStr for Guid {
     type Err = InvalidGuid;
 
     fn from_str(text: &str) -> Result<Guid, InvalidGuid> {
-        let number = u128::from_str_radix(&text.replace('-', ""), 16).ok();
-        let guid = number.map(|number| Guid(number.to_be_bytes()));
-        guid.filter(|guid| guid.to_string().eq_ignore_ascii_case(text))
-            .ok_or_else(|| InvalidGuid { text: brief(text) })
+        match text.parse::<Hyphenated>() {
+            Ok(uuid) => Ok(Guid(uuid.into_uuid().into_bytes())),
+            Err(_) => Err(InvalidGuid { text: brief(text) }),
+        }
     }
 }
 

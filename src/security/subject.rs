@@ -1,7 +1,6 @@
 //! Reads a certificate's subject in Java's spelling of RFC 2253, which is what Kafka's ACLs have.
 
-use std::fmt::Write;
-
+use data_encoding::HEXLOWER;
 use x509_cert::attr::AttributeTypeAndValue;
 use x509_cert::certificate::{CertificateInner, Raw};
 use x509_cert::der::{Decode, Encode, Tag, Tagged};
@@ -65,11 +64,9 @@ fn attribute(attribute: &AttributeTypeAndValue) -> Option<String> {
     if let (Some((_, keyword)), Some(text)) = (keyword, text) {
         return Some(format!("{keyword}={}", escaped(&text)));
     }
-    let mut spelled = format!("{}=#", keyword.map_or(id.as_str(), |(_, keyword)| keyword));
-    for byte in attribute.value.to_der().ok()? {
-        let _ = write!(spelled, "{byte:02x}");
-    }
-    Some(spelled)
+    let name = keyword.map_or(id.as_str(), |(_, keyword)| keyword);
+    let der = attribute.value.to_der().ok()?;
+    Some(format!("{name}=#{}", HEXLOWER.encode(&der)))
 }
 
 /// A value that cannot be taken for several attributes.

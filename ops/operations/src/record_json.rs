@@ -1,5 +1,6 @@
 //! Records as JSON, for commands that print or save them.
 
+use data_encoding::HEXLOWER;
 use serde_json::{Value, json};
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::Record;
@@ -27,14 +28,6 @@ fn put_bytes(object: &mut Value, name: &str, bytes: Option<&[u8]>) {
     match bytes.map(|bytes| str::from_utf8(bytes).map_err(|_| bytes)) {
         None => object[name] = Value::Null,
         Some(Ok(text)) => object[name] = text.into(),
-        Some(Err(bytes)) => {
-            use std::fmt::Write;
-            let mut hex = String::with_capacity(2 * bytes.len());
-            for byte in bytes {
-                // Writing to a string does not fail.
-                let _ = write!(hex, "{byte:02x}");
-            }
-            object[format!("{name}_hex")] = hex.into();
-        }
+        Some(Err(bytes)) => object[format!("{name}_hex")] = HEXLOWER.encode(bytes).into(),
     }
 }

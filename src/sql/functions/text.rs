@@ -1,9 +1,8 @@
 //! Functions of text. Positions count characters from 1.
 
-use std::fmt::Write;
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use data_encoding::HEXLOWER;
 use md5::{Digest, Md5};
 
 use super::{Function, MANY, Outcome, count, size, strict, with_nulls};
@@ -54,11 +53,9 @@ pub(super) const TABLE: &[Function] = &[
         Value::Null => Ok(Value::Null),
         separator => join(&a[1..], &separator.text()),
     }),
-    strict(
-        "md5",
-        (1, 1),
-        |a| Ok(hex(&Md5::digest(bytes(&a[0]))).into()),
-    ),
+    strict("md5", (1, 1), |a| {
+        Ok(HEXLOWER.encode(&Md5::digest(bytes(&a[0]))).into())
+    }),
     strict("to_base64", (1, 1), |a| {
         Ok(STANDARD.encode(bytes(&a[0])).into())
     }),
@@ -232,11 +229,4 @@ fn join(args: &[Value<'_>], separator: &str) -> Outcome {
     check_length(separator.len() * args.len())?;
     let texts = args.iter().filter(|arg| !arg.is_null()).map(Value::text);
     Ok(texts.collect::<Vec<_>>().join(separator).into())
-}
-
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut out, byte| {
-        write!(out, "{byte:02x}").expect("a string takes all text");
-        out
-    })
 }

@@ -1,7 +1,5 @@
 //! The registry's formats, and the golden bytes of shuffle and changelog records.
 
-use std::fmt::Write;
-
 use streambus_schemas::{Format, Schema, SchemaId};
 
 use super::texts;
@@ -124,10 +122,7 @@ pub(super) fn stored(sql: &str, version: u32) -> (Plan, Vec<Vec<u8>>, Logged) {
 }
 
 fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut out, byte| {
-        write!(out, "{byte:02x}").unwrap();
-        out
-    })
+    data_encoding::HEXLOWER.encode(bytes)
 }
 
 #[test]
