@@ -1,15 +1,6 @@
-//! The time, in milliseconds since 1970 and as text.
-
-use std::time::{SystemTime, UNIX_EPOCH};
+//! Times in the ids of backups.
 
 use streambus_telemetry::audit::rfc_3339;
-
-pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH);
-    since.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    })
-}
 
 /// How the id of a backup from this time begins. Such ids sort by time.
 pub(crate) fn id_prefix(ms: i64) -> String {

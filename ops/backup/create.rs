@@ -7,7 +7,9 @@ mod survey;
 
 use regex::Regex;
 
-use crate::clock::{id_prefix, now_ms};
+use streambus_telemetry::now_ms;
+
+use crate::clock::id_prefix;
 use crate::cluster::{connect, holds_schemas};
 use crate::create::copies::{Copies, CopyContext};
 use crate::create::cut::CutSearch;

@@ -6,9 +6,9 @@ use streambus_client::mirror::MirrorChange;
 use streambus_settings::layers::Layers;
 use streambus_settings::restore_hold::{HOLD_MS_MIN, RESTORE_HOLD, RestoreHold};
 use streambus_settings::topics::{RETENTION_MS, TopicSettings};
+use streambus_telemetry::now_ms;
 
 use crate::BackupError;
-use crate::clock::now_ms;
 use crate::cluster::settings;
 use crate::manifest::Settings;
 

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 use streambus_objects::FileFacts;
+use streambus_telemetry::now_ms;
 
-use crate::clock::now_ms;
 use crate::manifest::{MANIFEST_BYTES_MAX, SavedPartition};
 use crate::notes::Notes;
 use crate::repository::{Inventory, Repository};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 use streambus_proto::inserted::Inserted;
+use streambus_telemetry::now_ms;
 
-use crate::clock::now_ms;
 use crate::digest::is_sha256;
 use crate::lease::{Holder, LEASES, Lease};
 use crate::manifest::{Manifest, SavedTopic};

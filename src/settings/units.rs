@@ -7,6 +7,9 @@ mod datetime;
 
 use std::time::Duration;
 
+use jiff::SpanRelativeTo;
+use jiff::fmt::temporal::SpanParser;
+
 use crate::value::Kind;
 pub use datetime::parse_datetime;
 
@@ -126,22 +129,29 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
     if matches!(split_term(text), Some((_, "M", ""))) {
         return None;
     }
-    let text = text.to_ascii_lowercase();
-    // In ISO 8601, an M before the T is a month.
-    let (days, time) = TIME_WORDS.split_at(2);
-    let us = match text.strip_prefix('p').map(|iso| (iso, iso.split_once('t'))) {
-        None => sum(&text, &TIME_WORDS)?,
-        Some((iso, None)) => sum(iso, days)?,
-        Some((_, Some(("", after)))) => sum(after, time)?,
-        Some((_, Some((before, after)))) => sum(before, days)?.checked_add(sum(after, time)?)?,
-    };
+    if text.starts_with(['P', 'p']) {
+        return parse_iso_duration(text);
+    }
+    let us = sum_time_terms(&text.to_ascii_lowercase())?;
     let seconds = Duration::from_secs(u64::try_from(us / SECOND_US).ok()?);
     seconds.checked_add(Duration::from_micros(u64::try_from(us % SECOND_US).ok()?))
 }
 
-/// Adds up numbers with units. Larger units come first, and each occurs at most once.
-fn sum(mut text: &str, units: &[(&[&str], u128)]) -> Option<u128> {
-    let mut units = units.iter();
+/// Parses a duration of ISO 8601 without a sign. Months and years have no fixed length, and are
+/// refused.
+pub(crate) fn parse_iso_duration(text: &str) -> Option<Duration> {
+    if text.starts_with(['+', '-']) {
+        return None;
+    }
+    let span = SpanParser::new().parse_span(text).ok()?;
+    let duration = span.to_duration(SpanRelativeTo::days_are_24_hours()).ok()?;
+    duration.try_into().ok()
+}
+
+/// Adds up numbers with units of time, in microseconds. Larger units come first, and each occurs at
+/// most once. jiff reads such texts too, but refuses a fraction of a day, as in `1.5d`.
+fn sum_time_terms(mut text: &str) -> Option<u128> {
+    let mut units = TIME_WORDS.iter();
     let mut total = 0_u128;
     loop {
         let (number, word, rest) = split_term(text)?;
@@ -208,6 +218,9 @@ mod tests {
             ("retention.ms", "2w", "1209600000"),
             ("retention.ms", "P1DT2H", "93600000"),
             ("retention.ms", "PT6M", "360000"),
+            ("retention.ms", "p1w", "604800000"),
+            ("retention.ms", "PT0.5S", "500"),
+            ("retention.ms", "1.5d", "129600000"),
             ("spin_us", "1ms", "1000"),
             ("offsets.retention.minutes", "7d", "10080"),
             ("retention.bytes", "10GiB", "10737418240"),
@@ -228,7 +241,7 @@ mod tests {
     fn what_is_unclear_or_of_another_unit_is_left_to_be_refused() {
         let durations = [
             "", "5", "-1", "d", "-7d", "6M", "1y", "1mo", "P", "PT", "P1M", "PT1D", "P1DT", "1m1h",
-            "1h1h", "1,5h", "1.2.3h", "10GiB", "500us", "1ü",
+            "1h1h", "1,5h", "1.2.3h", "10GiB", "500us", "1ü", "P1.5D", "-PT1H",
         ];
         let sizes = ["10G", "7d", "1GiB/s", "1GiB 1MiB", "1ib", "99999999PiB"];
         let cases = [

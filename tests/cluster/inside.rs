@@ -2,7 +2,7 @@
 //! decompression bombs.
 
 use std::ops::ControlFlow;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use streambus_proto::ids::{ProducerEpoch, ProducerId};
 use streambus_proto::messages::{FetchRequest, ProduceRequest, fetch_request as fetch};
@@ -10,6 +10,7 @@ use streambus_proto::records::{
     BatchBuilder, BatchView, Codec, DecompressLimits, NewRecord, Progress, RecordScan,
     set_max_timestamp,
 };
+use streambus_telemetry::now_ms;
 
 use crate::process::Broker;
 use crate::records::{PRODUCE, offset_of, request, send};
@@ -22,11 +23,6 @@ const MESSAGE_TOO_LARGE: i16 = 10;
 const HOUR_MS: i64 = 3_600_000;
 /// More than enough on a busy machine.
 const PATIENCE: Duration = Duration::from_mins(2);
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
-    i64::try_from(since.unwrap().as_millis()).unwrap()
-}
 
 fn batch(codec: Codec, timestamps: &[i64]) -> Vec<u8> {
     let mut builder = BatchBuilder::new(codec);

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use streambus_client::request::encode;
 use streambus_harness::skips::skip;
@@ -17,6 +17,7 @@ use streambus_proto::messages::{
 };
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::Records;
+use streambus_telemetry::now_ms;
 
 use crate::hostile::exchange;
 use crate::overload::{FETCH, greedy};
@@ -174,11 +175,6 @@ fn without_core(series: &str) -> String {
     } else {
         format!("{name}{{{}}}", others.join(","))
     }
-}
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    i64::try_from(since.as_millis()).unwrap()
 }
 
 /// A batch of one record. Retention must not take it for old.

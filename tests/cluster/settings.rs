@@ -1,6 +1,6 @@
 //! Settings of topics and of the broker have the effect that their documentation says.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use streambus_proto::messages::{
     CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest, FetchRequest,
@@ -8,6 +8,7 @@ use streambus_proto::messages::{
     describe_configs_request as describe, metadata_request as metadata, metadata_response,
 };
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+use streambus_telemetry::now_ms;
 
 use crate::overload::{FETCH, greedy};
 use crate::process::Broker;
@@ -20,11 +21,6 @@ const MESSAGE_TOO_LARGE: i16 = 10;
 const INVALID_TIMESTAMP: i16 = 32;
 const TOPIC_DELETION_DISABLED: i16 = 73;
 const HOUR_MS: i64 = 3_600_000;
-
-fn now_ms() -> i64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap();
-    i64::try_from(since.as_millis()).unwrap()
-}
 
 /// One record of 1,000 bytes with this time.
 fn batch(timestamp: i64) -> Vec<u8> {

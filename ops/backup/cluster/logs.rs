@@ -12,8 +12,8 @@ use streambus_client::gathered::Gathered;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, TopicId};
+use streambus_telemetry::now_ms;
 
-use crate::clock::now_ms;
 use crate::copier::{Bounds, Fetched};
 
 const ALL: Isolation = Isolation::ReadUncommitted;

@@ -12,8 +12,8 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::TopicId;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_query_state;
+use streambus_telemetry::now_ms;
 
-use crate::clock::now_ms;
 use crate::cluster::logs::{AllBounds, LogReader};
 use crate::cluster::{connect, logs};
 use crate::copier::{Bounds, CHUNK_BYTES, Copier, CopyRules, Incident};

@@ -17,11 +17,11 @@ use streambus_client::blocking::{Client, Cut, CutTopic};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
+use streambus_telemetry::now_ms;
 
 use super::TopicPattern;
 use super::copies::Copies;
 use super::survey::{Commits, Survey};
-use crate::clock::now_ms;
 use crate::cluster::logs::AllBounds;
 use crate::cluster::{holds_schemas, logs};
 use crate::notes::{Notes, Omission};

@@ -20,9 +20,9 @@ use streambus_proto::recovery::{
 };
 use streambus_streams::recovery::ExportedQuery;
 use streambus_streams::{RefusalKind, recovery};
+use streambus_telemetry::now_ms;
 
 use super::TopicPattern;
-use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{
     RECOVER_LABEL, RESTORE_LABEL, connect_as, group_name, groups, logs, rights, schemas_of,

@@ -1,8 +1,7 @@
 //! Parses times and durations as people type them.
 
-use std::time::{SystemTime, UNIX_EPOCH};
-
 use streambus_settings::units;
+use streambus_telemetry::now_ms;
 
 /// Milliseconds in each unit.
 const SECOND_MS: u64 = 1_000;
@@ -12,9 +11,7 @@ const DAY_MS: u64 = 24 * HOUR_MS;
 
 /// The time this many milliseconds ago, in milliseconds since 1970.
 pub fn ago(ms: u64) -> i64 {
-    let now = SystemTime::now().duration_since(UNIX_EPOCH);
-    let now_ms = now.map_or(0, |now| u64::try_from(now.as_millis()).unwrap_or(u64::MAX));
-    i64::try_from(now_ms.saturating_sub(ms)).unwrap_or(i64::MAX)
+    now_ms().saturating_sub_unsigned(ms).max(0)
 }
 
 /// Formats a duration in its two largest units, as [`parse_duration`] reads it: `1h30m`, `12s`.

@@ -1,7 +1,7 @@
 //! What several parts of the service ask of either cluster.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use streambus_client::blocking::{Client, Offsets};
 use streambus_client::consumer::Isolation;
@@ -10,13 +10,9 @@ use streambus_client::mirror::ANSWER_BYTES_MAX;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::tenant::{ALL_TENANTS_CLIENT, joined};
+pub(crate) use streambus_telemetry::now_ms;
 
 use crate::error::{MirrorError, Result};
-
-pub(crate) fn now_ms() -> i64 {
-    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
-}
 
 pub(crate) fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartition> + '_ {
     let name = |index: &i32| TopicPartition::new(Arc::clone(&topic.name), *index);

@@ -2,7 +2,7 @@
 
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use streambus_client::consumer::Isolation;
 use streambus_client::driver::{AsyncClient, ClientConfig, InProcess, OffsetSpec, Transport};
@@ -10,6 +10,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry, THIS_NODE};
+use streambus_telemetry::now_ms;
 
 use crate::error::{QueryError, RefusalKind, Result};
 
@@ -109,12 +110,6 @@ pub(crate) async fn offset_of(
 
 fn no_offset(partition: &TopicPartition) -> QueryError {
     RefusalKind::Unavailable.because(format!("the leader of {partition} names no offset"))
-}
-
-/// Milliseconds since 1970.
-pub(crate) fn now_ms() -> i64 {
-    let since = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// Twelve hexadecimal digits that no other query or worker has.

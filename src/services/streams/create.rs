@@ -11,11 +11,12 @@ use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode};
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 use streambus_sql::PLAN_VERSION;
+use streambus_telemetry::now_ms;
 
 use crate::calls::{NewQuery, QueryChange};
 use crate::catalogue::{Decision, Stored, create_topic, new_topic};
 use crate::connector::{
-    PATIENCE, existing_topic, find_topic, now_ms, offsets_of, partition_count, random_id,
+    PATIENCE, existing_topic, find_topic, offsets_of, partition_count, random_id,
 };
 use crate::definition::{Definition, FORMAT, STRICT_VERSION, Source, check_name, key};
 use crate::error::{RefusalKind, Result};

@@ -13,9 +13,10 @@ use streambus_proto::ids::Offset;
 use streambus_proto::records::{Header, NewRecord};
 use streambus_schemas::Schema;
 use streambus_sql::{Destination, Emitted, Output, TypedRow};
+use streambus_telemetry::now_ms;
 
 use crate::changelog::{Checkpoint, checkpoint_key, write_state_key};
-use crate::connector::{existing_topic, now_ms};
+use crate::connector::existing_topic;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::outline::Outline;
 use crate::reports::Totals;

@@ -9,11 +9,12 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use streambus_client::blocking::Client;
 use streambus_proto::tenant::ALL_TENANTS_CLIENT;
+use streambus_telemetry::now_ms;
 
 use crate::audit::AskedChange;
 use crate::calls::{ServiceCall, ask};
 use crate::catalogue::{Decision, Stored};
-use crate::connector::{PATIENCE, existing_topic, now_ms};
+use crate::connector::{PATIENCE, existing_topic};
 use crate::create::{check_room, plan_version};
 use crate::definition::{BEGIN_AGAIN, Definition, key};
 use crate::error::{RefusalKind, Result};

@@ -11,9 +11,10 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::queries::REPORTS_TOPIC;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord, Record};
 use streambus_sql::TaskStatus;
+use streambus_telemetry::now_ms;
 use tokio::sync::mpsc::Receiver;
 
-use crate::connector::{Connector, find_topic, now_ms, offset_of};
+use crate::connector::{Connector, find_topic, offset_of};
 use crate::definition::{Definition, key};
 use crate::error::Result;
 

@@ -8,9 +8,9 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_schemas::{Schema, SchemaId};
 use streambus_sql::{Halt, NameSurvey, Plan, Probe, Record, RecordTimes};
+use streambus_telemetry::now_ms;
 
 use crate::changelog::halted;
-use crate::connector::now_ms;
 use crate::error::Result;
 use crate::inbox::Inbox;
 use crate::schemas::reading_schema;

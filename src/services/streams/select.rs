@@ -16,9 +16,10 @@ use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_sql::{Destination, Halt, Local, Output, Plan, Sighting};
+use streambus_telemetry::now_ms;
 use utoipa::ToSchema;
 
-use crate::connector::{existing_topic, now_ms, offsets_of, partition_count, partitions_of};
+use crate::connector::{existing_topic, offsets_of, partition_count, partitions_of};
 use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
 use crate::inbox::Inbox;

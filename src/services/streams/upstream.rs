@@ -24,8 +24,9 @@ use std::time::{Duration, Instant};
 use streambus_client::driver::{AsyncClient, OffsetSpec};
 use streambus_client::partition::TopicPartition;
 use streambus_sql::{Plan, Task, TimeHold};
+use streambus_telemetry::now_ms;
 
-use crate::connector::{now_ms, offset_of};
+use crate::connector::offset_of;
 use crate::error::Result;
 use lookahead::Lookahead;
 use promises::{Promise, Promises};

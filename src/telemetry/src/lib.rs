@@ -7,6 +7,7 @@
 
 pub mod audit;
 mod cells;
+mod clock;
 mod components;
 mod core_metrics;
 pub mod core_stats;
@@ -34,6 +35,7 @@ mod topic_metrics;
 pub mod traces;
 
 pub use cells::Seconds;
+pub use clock::now_ms;
 pub use components::{Component, ComponentStatus, components, own_problems};
 pub use core_metrics::{
     BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::time::{Instant, SystemTime};
+use std::time::Instant;
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
@@ -24,6 +24,7 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::in_process::FIRST_WAIT_MAX;
 use streambus_proto::messages::ApiVersionsRequest;
 use streambus_proto::records::{BatchBuilder, Codec, Header, NewRecord};
+use streambus_telemetry::now_ms;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -245,11 +246,6 @@ impl Demands {
         }
         Ok(())
     }
-}
-
-fn now_ms() -> i64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    now.as_millis().try_into().unwrap_or(0)
 }
 
 /// The batches of each partition.

@@ -1,7 +1,7 @@
 //! The load of the cluster, of a core's partitions and of topics, and the recent lag of a group.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use streambus_operations::results::Missing;
 use streambus_operations::{acls, partitions};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::inserted::Inserted;
+use streambus_telemetry::now_ms;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -36,11 +37,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_load))
         .routes(routes!(list_core_partitions))
         .routes(routes!(get_lag_history))
-}
-
-fn now_ms() -> u64 {
-    let now = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    now.as_millis().try_into().unwrap_or(0)
 }
 
 /// The load of these topics. Nodes leave out those without traffic.
@@ -174,7 +170,7 @@ struct CoreLoad {
 async fn get_load(session: Session, Params(query): Params<LoadQuery>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::on_cluster(AclOperation::Describe).require(client)?;
-        let now_ms = now_ms();
+        let now_ms = u64::try_from(now_ms()).unwrap_or(0);
         let since_ms = query.since_ms.unwrap_or(0);
         let last_ms = now_ms.saturating_sub(since_ms).min(KEPT_MS) + STEP_MS;
         let question = if knows_lag_gaps(session)? {
@@ -356,7 +352,7 @@ async fn get_lag_history(session: Session, Names(group): Names<String>) -> Respo
                 ..LagHistory::default()
             });
         }
-        let now_ms = now_ms();
+        let now_ms = u64::try_from(now_ms()).unwrap_or(0);
         let question = Question::Lag {
             group: group.clone(),
         };

@@ -8,10 +8,10 @@ use streambus_client::error::ClientError;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::ListTransactionsRequest;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
+use streambus_telemetry::now_ms;
 
 use super::{DELETED, Survey, is_chosen, saved_topics};
 use crate::BackupError;
-use crate::clock::now_ms;
 use crate::cluster::groups::TopicNames;
 use crate::cluster::{tenant_of, tenants};
 use crate::create::cut::CutSearch;

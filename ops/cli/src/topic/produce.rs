@@ -14,6 +14,7 @@ use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode, is_condition
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{Codec, Header, NewRecord};
 use streambus_schemas::subjects::context_of;
+use streambus_telemetry::now_ms;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::count;
 use streambus_terminal::progress::Progress;
@@ -485,7 +486,7 @@ impl Recipe<'_> {
             return Ok(());
         };
         let record = NewRecord {
-            timestamp: wall_ms(),
+            timestamp: now_ms(),
             key,
             value: encoded_value.as_deref().or(value),
             headers: &self.headers,
@@ -545,13 +546,6 @@ impl Recipe<'_> {
             ))),
         }
     }
-}
-
-fn wall_ms() -> i64 {
-    let since = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
-    since.map_or(0, |since| {
-        i64::try_from(since.as_millis()).unwrap_or(i64::MAX)
-    })
 }
 
 #[cfg(test)]

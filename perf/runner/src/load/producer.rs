@@ -12,10 +12,11 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::producer::{BatchId, DeliveryError, ProducerConfig};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::records::BatchBuilder;
+use streambus_telemetry::now_ms;
 
 use super::payload::Stamp;
 use super::schedule::{CapturedTimes, Schedule};
-use super::shared::{NAP, PATIENCE, RETRY_PAUSE, Shared, stopped_serving, wall_clock_ms};
+use super::shared::{NAP, PATIENCE, RETRY_PAUSE, Shared, stopped_serving};
 use super::{Tally, Volume, mix};
 use crate::error::PerfError;
 use crate::units::{SECOND_NS, nanos};
@@ -283,7 +284,7 @@ impl Producer<'_> {
         let workload = &self.shared.job.workload;
         let payload = &self.shared.payload;
         let produce = &workload.produce;
-        let timestamp = wall_clock_ms();
+        let timestamp = now_ms();
         let batches_max = produce.batch_records.map_or(REQUEST_BATCHES_MAX, |_| 1);
         let records_max = produce.batch_records.map_or(u64::MAX, u64::from);
         let mut open = BTreeMap::new();
@@ -335,7 +336,7 @@ impl Producer<'_> {
         let payload = &self.shared.payload;
         let written = &mut self.written[self.turn];
         let bytes_max = self.shared.job.workload.produce.batch_bytes as usize;
-        let timestamp = wall_clock_ms();
+        let timestamp = now_ms();
         let mut volume = Volume::default();
         loop {
             let number = self.made + volume.records;

@@ -6,7 +6,7 @@ use std::sync::atomic::Ordering::{Relaxed, SeqCst};
 use std::sync::atomic::{AtomicU64, AtomicUsize};
 use std::sync::{Arc, OnceLock};
 use std::thread::sleep;
-use std::time::{Duration, Instant, SystemTime};
+use std::time::{Duration, Instant};
 
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
@@ -246,12 +246,6 @@ impl Shared {
             tally.slice(step).consumed += volume;
         }
     }
-}
-
-/// The timestamp of a new record.
-pub(super) fn wall_clock_ms() -> i64 {
-    let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
-    i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX)
 }
 
 /// The failure of a thread that has made no progress for [`PATIENCE`].

@@ -5,11 +5,12 @@ use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
+use streambus_telemetry::now_ms;
 
 use super::payload::Stamp;
 use super::producer::{GRACE_NS, count_unsent};
 use super::schedule::Schedule;
-use super::shared::{NAP, PATIENCE, Shared, wall_clock_ms};
+use super::shared::{NAP, PATIENCE, Shared};
 use super::{Tally, Volume};
 use crate::error::PerfError;
 use crate::verify::Written;
@@ -62,7 +63,7 @@ pub(super) fn produce(
             };
             target.index = partition.cast_signed();
             let payload = &shared.payload;
-            let timestamp = wall_clock_ms();
+            let timestamp = now_ms();
             payload.with_record(partition, stamp, timestamp, &mut scratch, |new| {
                 volume.bytes += new.value.map_or(0, <[u8]>::len) as u64;
                 producer.append(&target, new)

@@ -1,7 +1,7 @@
 //! The calls of a store to its topic. Nothing here is tried twice.
 
 use std::sync::Arc;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use streambus_client::consumer::Isolation;
 use streambus_client::driver::{
@@ -15,6 +15,7 @@ use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::in_process::THIS_NODE;
 use streambus_proto::protection::STATE_TOPIC_SETTINGS;
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
+use streambus_telemetry::now_ms;
 
 use super::{Position, StateRules, StoredRecord};
 
@@ -189,11 +190,11 @@ impl LogClient {
         end: Position,
         records: &[StoredRecord],
     ) -> Result<(), ClientError> {
-        let since_1970 = SystemTime::UNIX_EPOCH.elapsed().unwrap_or_default();
+        let timestamp = now_ms();
         let mut batch = BatchBuilder::new(Codec::None);
         for record in records {
             batch.push(&NewRecord {
-                timestamp: i64::try_from(since_1970.as_millis()).unwrap_or(i64::MAX),
+                timestamp,
                 key: Some(&record.key),
                 value: record.value.as_deref(),
                 headers: &[],

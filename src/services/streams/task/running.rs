@@ -9,6 +9,7 @@ use streambus_runtime::StopSignal;
 use streambus_schemas::SchemaId;
 use streambus_settings::units::bytes;
 use streambus_sql::{Halt, Output, Task, TaskStatus};
+use streambus_telemetry::now_ms;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::name_guard::NameGuard;
@@ -18,7 +19,7 @@ use super::rejections::RejectionWatch;
 use super::writers::{ReadingTurn, WriterWatch};
 use super::{STOP_WITHIN, TaskSpec};
 use crate::changelog::{Checkpoint, SourceTime, halted};
-use crate::connector::{existing_topic, now_ms, offsets_of};
+use crate::connector::{existing_topic, offsets_of};
 use crate::contexts::ContextWatch;
 use crate::error::{QueryError, RefusalKind, Result};
 use crate::inbox::Inbox;
