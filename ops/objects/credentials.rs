@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use configparser::ini::Ini;
 use futures_util::future::BoxFuture;
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
@@ -56,23 +57,26 @@ impl CredentialProvider for CredentialFile {
 
 fn read(path: &str, profile: &str) -> Result<AwsCredential, String> {
     let text = crate::read_text(path).map_err(|error| error.to_string())?;
+    // The names of profiles differ by case, and those of keys do not.
+    let mut parser = Ini::new_cs();
+    // A secret may have `#` or `;` inside.
+    parser.set_inline_comment_symbols(Some(&[]));
+    // Keys before the first section belong to no profile.
+    parser.set_default_section("");
+    let mut sections = parser
+        .read(text)
+        .map_err(|why| format!("{why}; write each line as [PROFILE] or NAME = VALUE"))?;
     let mut values = BTreeMap::new();
-    let mut is_chosen = false;
-    for line in text.lines().map(str::trim) {
-        if let Some(section) = line.strip_prefix('[') {
-            is_chosen = section.split(']').next().map(str::trim) == Some(profile);
-        } else if let Some((name, value)) = line.split_once('=').filter(|_| is_chosen) {
-            values.insert(
-                name.trim().to_ascii_lowercase(),
-                value.trim().trim_matches(['"', '\'']),
-            );
-        }
+    for (name, value) in sections.remove(profile).unwrap_or_default() {
+        let value = value.unwrap_or_default();
+        let unquoted = value.trim_matches(['"', '\'']);
+        values.insert(name.to_ascii_lowercase(), unquoted.to_owned());
     }
     let optional = |name: &str| match values.get(name).filter(|it| !it.is_empty()) {
         Some(value) if !value.bytes().all(|byte| byte.is_ascii_graphic()) => {
             Err(format!("{name} has a space, or a letter that is not ASCII"))
         }
-        value => Ok(value.map(ToString::to_string)),
+        value => Ok(value.cloned()),
     };
     let required = |name| optional(name)?.ok_or_else(|| format!("[{profile}] lacks {name}"));
     Ok(AwsCredential {

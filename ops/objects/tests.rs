@@ -221,3 +221,18 @@ fn credentials_follow_their_file_and_outlast_its_replacement() {
         );
     }
 }
+
+#[test]
+fn credentials_may_have_comments_and_a_broken_line_is_refused() {
+    let file = tempfile::NamedTempFile::new().unwrap();
+    let open = |text: &str| {
+        fs::write(&file, text).unwrap();
+        CredentialFile::open(file.path().to_str().unwrap().into(), None)
+    };
+    let text = "[default] # ours\n  ; renewed daily\naws_access_key_id=k\n\
+        aws_secret_access_key = a#b;c:d\n[Default]\naws_access_key_id=x\n";
+    let found = open(text).unwrap().current();
+    assert_eq!((&*found.key_id, &*found.secret_key), ("k", "a#b;c:d"));
+    let error = open("[default]\n=hush").unwrap_err().to_string();
+    assert!(error.contains("line 2") && !error.contains("hush"), "{error}");
+}
