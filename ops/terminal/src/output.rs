@@ -3,6 +3,7 @@
 use std::io::{self, IsTerminal, Write};
 
 use argh::FromArgValue;
+use console::{Alignment, measure_text_width, pad_str};
 pub use streambus_settings::units::{bytes, count};
 
 /// The format of a command's output.
@@ -36,17 +37,17 @@ pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
         let cells = rows
             .iter()
             .filter_map(|row| row.get(column))
-            .map(|cell| cell.chars().count());
+            .map(|cell| measure_text_width(cell));
         cells
-            .chain(heads.get(column).map(|head| head.len()))
+            .chain(heads.get(column).map(|head| measure_text_width(head)))
             .max()
             .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..heads.len()).map(width).collect();
     let line = |cells: &mut dyn Iterator<Item = &str>| {
-        let padded: Vec<String> = cells
+        let padded: Vec<_> = cells
             .zip(&widths)
-            .map(|(cell, width)| format!("{cell:<width$}"))
+            .map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None))
             .collect();
         format!("{}\n", padded.join("  ").trim_end())
     };
@@ -120,6 +121,15 @@ pub fn draw(text: &str) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn cells_are_aligned_by_their_width_in_a_terminal() {
+        let rows = [["注文", "1"], ["e\u{301}", "2"]].map(|row| row.map(str::to_owned).to_vec());
+        assert_eq!(
+            table(&["A", "B"], &rows),
+            "A     B\n注文  1\ne\u{301}     2\n"
+        );
+    }
 
     #[test]
     fn columns_line_up() {

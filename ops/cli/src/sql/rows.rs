@@ -2,6 +2,7 @@
 
 use std::fmt;
 
+use console::{Alignment, measure_text_width, pad_str};
 use serde::de::{Deserializer, MapAccess, Visitor};
 use serde_json::value::RawValue;
 use streambus_terminal::output::plain;
@@ -80,21 +81,21 @@ impl RowTable {
 
     fn widen(&mut self, row: &[(String, String)]) {
         for (name, text) in row {
-            let width = text.chars().count().min(WIDTH_MAX);
+            let width = measure_text_width(text).min(WIDTH_MAX);
             match self.columns.iter_mut().find(|(known, _)| known == name) {
                 Some((_, known)) => *known = width.max(*known),
                 None => self
                     .columns
-                    .push((name.clone(), width.max(name.chars().count()).max(4))),
+                    .push((name.clone(), width.max(measure_text_width(name)).max(4))),
             }
         }
     }
 
     fn line<'a>(&'a self, cell: impl Fn(&'a str) -> &'a str) -> String {
         let padded = |(name, width): &'a (String, usize)| {
-            format!("{:<1$}", cell(name), *width.min(&WIDTH_MAX))
+            pad_str(cell(name), *width.min(&WIDTH_MAX), Alignment::Left, None)
         };
-        let cells: Vec<String> = self.columns.iter().map(padded).collect();
+        let cells: Vec<_> = self.columns.iter().map(padded).collect();
         format!("{}\n", cells.join("  ").trim_end())
     }
 }
