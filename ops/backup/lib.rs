@@ -19,8 +19,6 @@ mod clock;
 mod cluster;
 mod copier;
 mod create;
-#[cfg(test)]
-mod dice;
 mod digest;
 mod encryption;
 mod error;

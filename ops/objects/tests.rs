@@ -31,16 +31,6 @@ fn opened(folder: &Path, digits: &str) -> FileStore {
     .unwrap()
 }
 
-/// Numbers below a bound, which depend only on the seed.
-fn dice(mut state: usize) -> impl FnMut(usize) -> usize {
-    move |bound| {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (state >> 33) % bound
-    }
-}
-
 #[test]
 fn an_unknown_url_is_refused_without_its_password() {
     for place in [
@@ -61,7 +51,7 @@ fn an_unknown_url_is_refused_without_its_password() {
 #[tokio::test]
 async fn files_are_private_and_replaced_whole_and_read_in_any_range() {
     let home = tempfile::tempdir().unwrap();
-    let mut roll = dice(1);
+    let mut dice = fastrand::Rng::with_seed(1);
     for digits in ["", "1"] {
         let store = opened(&home.path().join("new/place"), digits);
         for length in [3 * PLAIN_BYTES + 7, PLAIN_BYTES, PLAIN_BYTES - 1, 1, 0] {
@@ -71,8 +61,8 @@ async fn files_are_private_and_replaced_whole_and_read_in_any_range() {
             let listed = store.list("a", None).await.unwrap().files;
             assert_eq!((listed.len(), listed[0].1.bytes), (1, length as u64));
             for _ in 0..50 {
-                let start = roll(length + 1);
-                let end = start + roll(2 * length + 2);
+                let start = dice.usize(..=length);
+                let end = start + dice.usize(..2 * length + 2);
                 let read = store.get("a/b/c", start as u64..end as u64).await;
                 assert_eq!(read.unwrap(), bytes[start..end.min(length)]);
             }
@@ -127,7 +117,7 @@ async fn a_wrong_key_is_no_damage_and_an_older_one_still_reads() {
 fn any_change_of_an_encrypted_file_is_found() {
     let keys = ring("1");
     let plain = vec![7; 2 * PLAIN_BYTES + 9];
-    let mut roll = dice(2);
+    let mut dice = fastrand::Rng::with_seed(2);
     let sealed = |name, salt| segments::seal(&keys, name, [salt; 24], &plain).unwrap();
     let good = sealed("f", 0);
     let rewritten = sealed("f", 1);
@@ -141,7 +131,7 @@ fn any_change_of_an_encrypted_file_is_found() {
         [&good[..], &[0]].concat(),
     ];
     let edges = (0..60).chain(good.len() - 70..good.len());
-    for at in edges.chain((0..50).map(|_| roll(good.len()))) {
+    for at in edges.chain((0..50).map(|_| dice.usize(..good.len()))) {
         changed.push(good[..at].to_vec());
         changed.push([&good[..at], &[!good[at]], &good[at + 1..]].concat());
     }
@@ -167,7 +157,7 @@ fn an_encrypted_file_has_golden_bytes() {
 fn key_files_work_as_people_save_them_and_no_error_shows_a_key() {
     let file = tempfile::NamedTempFile::new().unwrap();
     let hex = "a".repeat(64);
-    let mut roll = dice(3);
+    let mut dice = fastrand::Rng::with_seed(3);
     let base64 = STANDARD.encode([0xaa; 32]);
     for text in [
         format!("\u{feff}# new\r\n\r\n \"{}\" # May\r\n", hex.to_uppercase()),
@@ -179,10 +169,10 @@ fn key_files_work_as_people_save_them_and_no_error_shows_a_key() {
     }
     for _ in 0..200 {
         let mut text = hex.clone();
-        let at = roll(63);
+        let at = dice.usize(..63);
         text.replace_range(
-            at..=at + roll(2),
-            ["", "é", "+", " ", "\n", "#", "\0"][roll(7)],
+            at..=at + dice.usize(..2),
+            ["", "é", "+", " ", "\n", "#", "\0"][dice.usize(..7)],
         );
         assert!(!KeyRing::parse(&text).err().unwrap().contains("aaaa"));
     }
@@ -234,5 +224,8 @@ fn credentials_may_have_comments_and_a_broken_line_is_refused() {
     let found = open(text).unwrap().current();
     assert_eq!((&*found.key_id, &*found.secret_key), ("k", "a#b;c:d"));
     let error = open("[default]\n=hush").unwrap_err().to_string();
-    assert!(error.contains("line 2") && !error.contains("hush"), "{error}");
+    assert!(
+        error.contains("line 2") && !error.contains("hush"),
+        "{error}"
+    );
 }

@@ -115,17 +115,13 @@ mod tests {
         for wrong in ["", " 1", "1\n", "+1", "-1", "1.0", "9223372036854775808"] {
             assert_eq!(asked_offset(wrong.as_bytes()), None, "{wrong:?}");
         }
-        let mut state = 1_u64;
+        let mut dice = fastrand::Rng::with_seed(1);
         for _ in 0..20_000 {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            let offset = Offset(state.cast_signed() >> (state >> 40 & 63));
+            let offset = Offset(dice.i64(..) >> dice.u32(..64));
             let mut text = Condition::at(offset).header().value.unwrap().to_vec();
             assert_eq!(asked_offset(&text), (offset.0 >= 0).then_some(offset));
-            let [.., place, byte] = state.to_le_bytes();
-            let place = usize::from(place) % text.len();
-            text[place] = byte;
+            let place = dice.usize(..text.len());
+            text[place] = dice.u8(..);
             let digits = text.iter().all(u8::is_ascii_digit).then_some(&text);
             let expected = digits.and_then(|it| String::from_utf8_lossy(it).parse().ok());
             assert_eq!(asked_offset(&text), expected.map(Offset), "{text:?}");

@@ -113,15 +113,15 @@ async fn until(mut holds: impl AsyncFnMut() -> bool) {
 }
 
 /// Draws when a future is dropped.
-struct Dice(u64);
+struct Dice(fastrand::Rng);
 
 impl Dice {
+    fn new(seed: u64) -> Dice {
+        Dice(fastrand::Rng::with_seed(seed))
+    }
+
     fn below(&mut self, bound: u64) -> u64 {
-        self.0 = self
-            .0
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (self.0 >> 33) % bound
+        self.0.u64(..bound)
     }
 
     /// Drops half of the futures at one of their first waits.
@@ -419,7 +419,7 @@ fn dropped_futures_lose_nothing_and_commit_nothing_untaken() {
             ..Default::default()
         };
         let producer = cluster.producer(config);
-        let mut dice = Dice(7);
+        let mut dice = Dice::new(7);
         let mut sent = Vec::new();
         for number in 0..3_000_u64 {
             let text = number.to_string();
@@ -540,7 +540,7 @@ fn a_job_that_is_dropped_comes_again() {
         share_from_the_start(&cluster, topic).await;
         write(&cluster, topic, 0..300).await;
         let mut jobs = cluster.jobs(topic, &[topic], ShareConfig::default());
-        let mut dice = Dice(3);
+        let mut dice = Dice::new(3);
         let mut done = BTreeSet::new();
         while done.len() < 300 {
             let Some(job) = dice.maybe(jobs.recv()).await.transpose().unwrap() else {

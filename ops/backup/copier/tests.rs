@@ -4,7 +4,6 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::{BatchBuilder, Codec, DecompressLimits, NewRecord};
 
 use super::*;
-use crate::dice::Dice;
 use crate::verify::check_batches;
 
 const DELETE_RETENTION_MS: i64 = 100;
@@ -202,13 +201,14 @@ impl Model {
         }
     }
 
-    fn change(&mut self, dice: &mut Dice) {
-        match dice.below(12) {
-            0 => self.truncate(dice.below(4)),
+    fn change(&mut self, dice: &mut fastrand::Rng) {
+        match dice.usize(..12) {
+            0 => self.truncate(dice.usize(..4)),
             1 | 2 if self.is_compacted => self.clean(),
-            1 => self.log_start = dice.between(self.log_start, self.bounds().high_watermark),
+            1 => self.log_start = dice.i64(self.log_start..=self.bounds().high_watermark),
             _ => {
-                let keys = (0..=dice.below(3)).map(|_| char::from(b"abcdefghABC"[dice.below(11)]));
+                let keys =
+                    (0..=dice.usize(..3)).map(|_| char::from(b"abcdefghABC"[dice.usize(..11)]));
                 self.append(&keys.collect::<String>());
             }
         }
@@ -294,16 +294,16 @@ fn every_backup_of_a_random_history_restores_its_state() {
     let mut incremental = 0;
     for seed in 0..400 {
         let run = std::panic::catch_unwind(|| {
-            let mut dice = Dice(seed);
+            let mut dice = fastrand::Rng::with_seed(seed);
             let mut continued = 0;
             let mut model = model(seed % 2 == 0, &[]);
             for _ in 0..10 {
-                for _ in 0..dice.below(12) {
+                for _ in 0..dice.usize(..12) {
                     model.change(&mut dice);
-                    model.now_ms += dice.between(0, 40);
+                    model.now_ms += dice.i64(0..=40);
                 }
                 let made = model.back_up(|model| {
-                    if dice.below(3) == 0 {
+                    if dice.usize(..3) == 0 {
                         model.change(&mut dice);
                     }
                 });

@@ -1,5 +1,4 @@
 use super::*;
-use crate::dice::Dice;
 
 /// Never changes: every later release must read it.
 const GOLDEN: &[u8] = include_bytes!("golden/1.manifest");
@@ -128,11 +127,11 @@ fn any_damage_is_noticed() {
         assert!(Manifest::decode(&GOLDEN[..end]).is_err(), "cut at {end}");
     }
     for seed in 0..3_000 {
-        let mut dice = Dice(seed);
+        let mut dice = fastrand::Rng::with_seed(seed);
         let mut bytes = GOLDEN.to_vec();
-        let place = dice.below(bytes.len());
-        let byte = u8::try_from(dice.below(256)).unwrap();
-        match dice.below(3) {
+        let place = dice.usize(..bytes.len());
+        let byte = dice.u8(..);
+        match dice.usize(..3) {
             0 => bytes[place] = byte,
             1 => bytes.insert(place + 1, byte),
             _ => drop(bytes.remove(place)),

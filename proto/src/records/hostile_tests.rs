@@ -325,20 +325,14 @@ fn searched(batch: &BatchView<'_>) -> Result<Option<OffsetAndTimestamp>, Records
 fn any_bytes_are_survived() {
     // Seeded noise over honest batches, checksum made to fit: errors or records, never a panic,
     // and never more records than bytes.
-    let mut seed = 0x5eed_u64;
-    let mut next = move || {
-        seed ^= seed << 13;
-        seed ^= seed >> 7;
-        seed ^= seed << 17;
-        usize::try_from(seed >> 1).unwrap()
-    };
+    let mut dice = fastrand::Rng::with_seed(0x5eed);
     let honest = Codec::ALL.map(batch);
     let mut scratch = vec![];
     for round in 0..20_000 {
         let mut bytes = honest[round % honest.len()].clone();
-        for _ in 0..=next() % 4 {
-            let position = next() % bytes.len();
-            bytes[position] = u8::try_from(next() % 256).unwrap();
+        for _ in 0..=dice.u8(..4) {
+            let position = dice.usize(..bytes.len());
+            bytes[position] = dice.u8(..);
         }
         set_crc(&mut bytes);
         for batch in Batches::new(&bytes) {

@@ -1,33 +1,19 @@
 //! Batches against an independent implementation, both ways, over seeded random records.
 
+use fastrand::Rng;
 use kafka_protocol::indexmap::IndexMap;
 use kafka_protocol::protocol::StrBytes;
 use kafka_protocol::records as oracle;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::records::*;
 
-struct Random(u64);
-
-impl Random {
-    fn below(&mut self, bound: u64) -> u64 {
-        self.0 ^= self.0 << 13;
-        self.0 ^= self.0 >> 7;
-        self.0 ^= self.0 << 17;
-        (self.0 >> 11) % bound
+fn random_bytes(random: &mut Rng, length_max: usize) -> Option<Vec<u8>> {
+    if random.u8(..8) == 0 {
+        return None;
     }
-
-    fn bytes(&mut self, length_max: u64) -> Option<Vec<u8>> {
-        if self.below(8) == 0 {
-            return None;
-        }
-        let length = self.below(length_max + 1);
-        // Few different bytes, so that codecs have something to do.
-        Some(
-            (0..length)
-                .map(|_| b'a' + u8::try_from(self.below(4)).unwrap())
-                .collect(),
-        )
-    }
+    let length = random.usize(..=length_max);
+    // Few different bytes, so that codecs have something to do.
+    Some((0..length).map(|_| random.u8(b'a'..=b'd')).collect())
 }
 
 /// A record with its own bytes. Header names are distinct: the oracle keeps only one of a name.
@@ -40,14 +26,14 @@ struct OwnedRecord {
 }
 
 impl OwnedRecord {
-    fn random(random: &mut Random) -> Self {
-        let headers = (0..random.below(4))
-            .map(|index| (format!("name{index}"), random.bytes(20)))
+    fn random(random: &mut Rng) -> Self {
+        let headers = (0..random.u64(..4))
+            .map(|index| (format!("name{index}"), random_bytes(random, 20)))
             .collect();
         OwnedRecord {
-            timestamp: 1_700_000_000_000 + i64::try_from(random.below(1 << 34)).unwrap(),
-            key: random.bytes(100),
-            value: random.bytes(3_000),
+            timestamp: 1_700_000_000_000 + random.i64(0..1 << 34),
+            key: random_bytes(random, 100),
+            value: random_bytes(random, 3_000),
             headers,
         }
     }
@@ -120,8 +106,8 @@ fn codecs() -> impl Iterator<Item = (Codec, oracle::Compression)> {
 }
 
 fn random_records(seed: u64) -> Vec<OwnedRecord> {
-    let mut random = Random(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) | 1);
-    (0..=random.below(40))
+    let mut random = Rng::with_seed(seed);
+    (0..=random.u64(..40))
         .map(|_| OwnedRecord::random(&mut random))
         .collect()
 }

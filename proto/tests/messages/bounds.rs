@@ -3,7 +3,7 @@
 use allocation_counter::measure;
 
 use crate::each_version;
-use crate::sample::{Form, Make, Place, Random, sample};
+use crate::sample::{Form, Make, Place, sample};
 
 /// Bytes of memory that reading may take, whatever the bytes say.
 const ALLOCATED_MAX: u64 = 0;
@@ -104,17 +104,15 @@ fn damaged_messages_are_read_or_refused() {
     const SEEDS: u64 = 60;
     each_version(|message, subject, version| {
         for seed in 0..SEEDS {
-            let mut random = Random(seed ^ 0xdead);
+            let mut random = fastrand::Rng::with_seed(seed ^ 0xdead);
             let mut bytes = sample(message, version, Make::Any, seed).bytes;
             if seed % 4 == 0 {
-                bytes = (0..random.below(100))
-                    .map(|_| random.next().to_be_bytes()[0])
-                    .collect();
+                bytes = (0..random.u64(..100)).map(|_| random.u8(..)).collect();
             }
-            for _ in 0..=random.below(3) {
-                let place = usize::try_from(random.next() >> 1).unwrap() % bytes.len().max(1);
+            for _ in 0..=random.u64(..3) {
+                let place = random.usize(..bytes.len().max(1));
                 if let Some(byte) = bytes.get_mut(place) {
-                    *byte = random.next().to_be_bytes()[0];
+                    *byte = random.u8(..);
                 }
             }
             let mut read = Ok(());

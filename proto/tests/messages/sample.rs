@@ -1,28 +1,9 @@
 //! Random messages, built byte by byte from their tables. This second encoder is independent of the
 //! generated one, and records the position of each count and length.
 
+use fastrand::Rng;
+
 use crate::table::{Field, Message, Struct, Versions};
-
-/// A small generator of random numbers (`SplitMix64`), the same run for the same seed.
-pub(crate) struct Random(pub(crate) u64);
-
-impl Random {
-    pub(crate) fn next(&mut self) -> u64 {
-        self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
-        let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
-        let mixed = (mixed ^ (mixed >> 27)).wrapping_mul(0x94d0_49bb_1331_11eb);
-        mixed ^ (mixed >> 31)
-    }
-
-    pub(crate) fn below(&mut self, limit: u64) -> u64 {
-        self.next() % limit
-    }
-
-    /// True once in `of` times.
-    fn once_in(&mut self, of: u64) -> bool {
-        self.below(of) == 0
-    }
-}
 
 /// How a count or length is written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -65,7 +46,7 @@ pub(crate) fn sample(message: &Message, version: i16, make: Make, seed: u64) -> 
         version,
         flexible: holds(message.flexible, version),
         make,
-        random: Random(seed),
+        random: Rng::with_seed(seed),
         out: Sample {
             bytes: Vec::new(),
             lengths: Vec::new(),
@@ -84,7 +65,7 @@ struct Maker<'m> {
     version: i16,
     flexible: bool,
     make: Make,
-    random: Random,
+    random: Rng,
     out: Sample,
 }
 
@@ -137,7 +118,7 @@ impl Maker<'_> {
         if !self.flexible {
             return;
         }
-        tagged.retain(|_| self.make == Make::Full || self.random.once_in(2));
+        tagged.retain(|_| self.make == Make::Full || self.random.u8(..2) == 0);
         tagged.sort_by_key(|(tag, _)| *tag);
         let unknown = self.make == Make::Unknown;
         self.varint(u64::try_from(tagged.len()).unwrap() + u64::from(unknown));
@@ -172,10 +153,10 @@ impl Maker<'_> {
     /// `telling`: other than the default.
     fn value(&mut self, field: &Field, telling: bool) {
         let may_be_null = holds(field.null, self.version) && !telling && self.make != Make::Full;
-        let null = may_be_null && self.random.once_in(4);
+        let null = may_be_null && self.random.u8(..4) == 0;
         if field.is_array {
             let least = u64::from(telling || self.make == Make::Full);
-            let count = (!null).then(|| usize::try_from(least + self.random.below(3)).unwrap());
+            let count = (!null).then(|| usize::try_from(least + self.random.u64(..3)).unwrap());
             self.length(count, Form::I32);
             for _ in 0..count.unwrap_or(0) {
                 self.element(&field.kind, None, false);
@@ -196,37 +177,37 @@ impl Maker<'_> {
     }
 
     fn element(&mut self, kind: &str, default: Option<&str>, telling: bool) {
-        let most = if self.random.once_in(8) { 200 } else { 12 };
+        let most = if self.random.u8(..8) == 0 { 200 } else { 12 };
         let some = u64::from(telling || self.make == Make::Full);
         match kind {
             "string" => {
-                let letters = some + self.random.below(most);
+                let letters = some + self.random.u64(..most);
                 let text: String = (0..letters).map(|_| self.letter()).collect();
                 self.length(Some(text.len()), Form::I16);
                 self.put(text.as_bytes());
             }
             "bytes" | "records" => {
-                let bytes: Vec<u8> = (0..some + self.random.below(most))
-                    .map(|_| self.random.next().to_be_bytes()[0])
+                let bytes: Vec<u8> = (0..some + self.random.u64(..most))
+                    .map(|_| self.random.u8(..))
                     .collect();
                 self.length(Some(bytes.len()), Form::I32);
                 self.put(&bytes);
             }
             "uuid" => {
                 let halves = [
-                    self.random.next().to_be_bytes(),
-                    self.random.next().to_be_bytes(),
+                    self.random.u64(..).to_be_bytes(),
+                    self.random.u64(..).to_be_bytes(),
                 ];
                 self.put(&halves.concat());
             }
             "bool" if telling => self.put(&[u8::from(default != Some("true"))]),
             "bool" => {
-                let bit = self.random.below(2);
+                let bit = self.random.u64(..2);
                 self.put(&[u8::from(bit == 1)]);
             }
             // Any bits would do for us; NaN would not equal itself.
             "float64" => {
-                let whole = u32::try_from(self.random.next() >> 32).unwrap();
+                let whole = self.random.u32(..);
                 self.put(&(f64::from(whole) / 8.0 + 1.0).to_be_bytes());
             }
             _ => match width(kind) {
@@ -237,11 +218,11 @@ impl Maker<'_> {
                 }
                 Some(bytes) => {
                     // Small numbers and those at the edges, as well as any.
-                    let number = match self.random.below(4) {
-                        0 => self.random.below(3),
+                    let number = match self.random.u64(..4) {
+                        0 => self.random.u64(..3),
                         1 => u64::MAX,
                         2 => u64::MAX >> (65 - 8 * u32::try_from(bytes).unwrap()),
-                        _ => self.random.next(),
+                        _ => self.random.u64(..),
                     };
                     self.put(&number.to_be_bytes()[8 - bytes..]);
                 }
@@ -256,7 +237,7 @@ impl Maker<'_> {
 
     fn letter(&mut self) -> char {
         const LETTERS: [char; 8] = ['a', 'k', 'Z', '7', '_', '.', 'ü', '界'];
-        LETTERS[usize::try_from(self.random.below(8)).unwrap()]
+        LETTERS[self.random.usize(..8)]
     }
 }
 

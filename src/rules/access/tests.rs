@@ -116,13 +116,8 @@ fn some_topic_is_allowed_unless_denies_cover_every_allow() {
 fn the_index_decides_as_the_list_does_after_any_changes() {
     // Proves that removing one ACL keeps the others, and that nothing stays behind.
     for seed in 1..=50_u64 {
-        let mut state = seed.wrapping_mul(0x9e37_79b9_7f4a_7c15);
-        let mut pick = |words: &[&'static str]| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            words[usize::try_from(state >> 40).unwrap() % words.len()]
-        };
+        let mut dice = fastrand::Rng::with_seed(seed);
+        let mut pick = |words: &[&'static str]| words[dice.usize(..words.len())];
         let mut index = AclIndex::default();
         let mut all = BTreeSet::new();
         for _ in 0..300 {

@@ -189,7 +189,7 @@ fn copies_are_exact_through_aborts_rebalances_and_dropped_calls() {
             let mut options = ConsumerOptions::in_group(topic, &[topic]);
             options.commit_every = None;
             let mut consumer = cluster.consumer(options).unwrap();
-            let mut dice = Dice(seed);
+            let mut dice = Dice::new(seed);
             let id = format!("{topic}-{seed}");
             let config = ProducerConfig::default();
             let mut producer = cluster

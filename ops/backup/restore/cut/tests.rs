@@ -2,7 +2,6 @@ use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::{Codec, NewRecord};
 
 use super::*;
-use crate::dice::Dice;
 
 /// The offset and the timestamp of each record.
 fn records(batches: &[u8]) -> Vec<(i64, i64)> {
@@ -24,15 +23,15 @@ fn records(batches: &[u8]) -> Vec<(i64, i64)> {
 }
 
 /// Batches with gaps between them, and timestamps that mostly rise.
-fn random_log(dice: &mut Dice) -> Vec<u8> {
+fn random_log(dice: &mut fastrand::Rng) -> Vec<u8> {
     let mut log = Vec::new();
     let mut offset = 0;
-    for _ in 0..=dice.below(5) {
-        let mut builder = BatchBuilder::new(Codec::ALL[dice.below(5)]);
-        offset += dice.between(0, 2);
+    for _ in 0..=dice.usize(..5) {
+        let mut builder = BatchBuilder::new(Codec::ALL[dice.usize(..5)]);
+        offset += dice.i64(0..=2);
         builder.set_place(Offset(offset), LeaderEpoch(1));
-        for _ in 0..=dice.below(5) {
-            let timestamp = 10 * offset + dice.between(0, 25);
+        for _ in 0..=dice.usize(..5) {
+            let timestamp = 10 * offset + dice.i64(0..=25);
             builder.push(&NewRecord {
                 timestamp,
                 ..NewRecord::default()
@@ -47,10 +46,10 @@ fn random_log(dice: &mut Dice) -> Vec<u8> {
 #[test]
 fn a_cut_keeps_exactly_the_records_before_the_first_late_one() {
     for seed in 0..300 {
-        let mut dice = Dice(seed);
+        let mut dice = fastrand::Rng::with_seed(seed);
         let log = random_log(&mut dice);
-        let log_start = dice.between(0, 3);
-        let until_ms = dice.between(0, 200);
+        let log_start = dice.i64(0..=3);
+        let until_ms = dice.i64(0..=200);
         let visible = |batches: &[u8]| {
             records(batches)
                 .into_iter()

@@ -129,29 +129,19 @@ mod tests {
     const BYTES_MAX: usize = 200;
     const RECORD_BYTES_MAX: usize = 60;
 
-    /// Returns numbers below the one that it is given.
-    fn dice(mut state: u64) -> impl FnMut(usize) -> usize {
-        move |sides| {
-            state = state
-                .wrapping_mul(6_364_136_223_846_793_005)
-                .wrapping_add(1);
-            usize::try_from(state >> 33).unwrap() % sides
-        }
-    }
-
     #[test]
     fn the_order_is_that_of_a_sort_however_the_records_arrive() {
         // The times tie, go back and are missing, and some sources are empty.
         for seed in 0..500 {
-            let mut roll = dice(seed);
+            let mut dice = fastrand::Rng::with_seed(seed);
             let mut unread = Vec::new();
             let mut sorted = Vec::new();
-            for source in 0..=roll(6) {
+            for source in 0..=dice.usize(..6) {
                 let mut records = VecDeque::new();
                 let mut times = Vec::new();
-                for offset in 0..i64::try_from(roll(3) * roll(30)).unwrap() {
-                    let time = offset + i64::try_from(roll(9)).unwrap();
-                    let time_ns = (roll(8) > 0).then_some(time);
+                for offset in 0..i64::try_from(dice.usize(..3) * dice.usize(..30)).unwrap() {
+                    let time = offset + i64::try_from(dice.usize(..9)).unwrap();
+                    let time_ns = (dice.usize(..8) > 0).then_some(time);
                     times.extend(time_ns);
                     let largest = times.iter().copied().max();
                     let behind = time_ns.map_or(0, |own| largest.unwrap().abs_diff(own));
@@ -161,7 +151,7 @@ mod tests {
                         offset: Offset(offset),
                         time_ns,
                         behind_ns: 0,
-                        bytes: 1 + roll(RECORD_BYTES_MAX),
+                        bytes: 1 + dice.usize(..RECORD_BYTES_MAX),
                         kept: (),
                     });
                 }
@@ -174,7 +164,7 @@ mod tests {
             while !unread.is_empty() {
                 let is_open = |(source, _): &(usize, _)| merge.runs_low(*source);
                 assert!(unread.iter().any(is_open), "seed {seed} is stuck");
-                let place = roll(unread.len());
+                let place = dice.usize(..unread.len());
                 let (source, records) = &mut unread[place];
                 if records.is_empty() {
                     merge.end(unread.swap_remove(place).0);

@@ -103,15 +103,12 @@ fn a_client_refuses_a_cheap_hash() {
 #[test]
 fn no_changed_message_logs_in() {
     let (challenge, _, last) = begun(Hash::Sha512, "a", "pw", "sn");
-    let mut state = 1_u64;
+    let mut dice = fastrand::Rng::with_seed(1);
     for round in 0..20_000 {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        let [.., byte, place, how] = state.to_le_bytes();
         let mut bytes = last.clone().into_bytes();
-        let place = usize::from(place) % bytes.len();
-        match how % 3 {
+        let place = dice.usize(..bytes.len());
+        let byte = dice.u8(..);
+        match dice.u8(..3) {
             0 => bytes.insert(place, byte),
             1 => bytes.truncate(place),
             _ => bytes[place] ^= byte | 1,

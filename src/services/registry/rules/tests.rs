@@ -489,13 +489,6 @@ fn the_topic_of_another_registry_is_served() {
     );
 }
 
-fn below(seed: &mut u64, bound: u64) -> u64 {
-    *seed = seed
-        .wrapping_mul(6_364_136_223_846_793_005)
-        .wrapping_add(1_442_695_040_888_963_407);
-    (*seed >> 33) % bound
-}
-
 #[test]
 fn compaction_changes_no_answer_and_frees_no_id() {
     let reads = [
@@ -504,16 +497,16 @@ fn compaction_changes_no_answer_and_frees_no_id() {
         "GET /config/a",
         "GET /mode/b",
     ];
-    for first_seed in 0..60 {
+    for seed in 0..60 {
         let mut bench = Bench::default();
         let mut given = BTreeMap::new();
-        let seed = &mut { first_seed };
+        let mut dice = fastrand::Rng::with_seed(seed);
         for _ in 0..150 {
-            let subject = ["a", "b", ":.x:a"][usize::try_from(below(seed, 3)).unwrap()];
-            let number = 1 + below(seed, 4);
-            let is_hard = below(seed, 2) == 0;
-            let schema = format!("<R f{}:int=0>", below(seed, 12));
-            let line = match below(seed, 12) {
+            let subject = ["a", "b", ":.x:a"][dice.usize(..3)];
+            let number = 1 + dice.u64(..4);
+            let is_hard = dice.bool();
+            let schema = format!("<R f{}:int=0>", dice.u64(..12));
+            let line = match dice.u64(..12) {
                 0..5 => format!("POST /subjects/{subject}/versions {schema}"),
                 5 | 6 => format!("DELETE /subjects/{subject}?permanent={is_hard}"),
                 7 | 8 => {
@@ -523,11 +516,7 @@ fn compaction_changes_no_answer_and_frees_no_id() {
                 _ => {
                     let mut after = bench.compacted();
                     for read in reads {
-                        assert_eq!(
-                            after.ask(read),
-                            bench.ask(read),
-                            "seed {first_seed}: {read}"
-                        );
+                        assert_eq!(after.ask(read), bench.ask(read), "seed {seed}: {read}");
                     }
                     bench = after;
                     continue;
@@ -541,10 +530,10 @@ fn compaction_changes_no_answer_and_frees_no_id() {
                 let first = given
                     .entry((subject::context_of(subject), id))
                     .or_insert(schema.clone());
-                assert_eq!(*first, schema, "seed {first_seed}: id {id} was given twice");
+                assert_eq!(*first, schema, "seed {seed}: id {id} was given twice");
             }
         }
-        assert!(given.len() > 12, "seed {first_seed}");
+        assert!(given.len() > 12, "seed {seed}");
     }
 }
 
@@ -559,11 +548,10 @@ fn any_bytes_of_a_record_or_a_request_leave_a_state_that_answers() {
     ];
     let mut source = Bench::default();
     source.run(&requests.join("\n"));
-    let seed = &mut 1;
+    let mut dice = fastrand::Rng::with_seed(1);
     let mut damaged = |bytes: &[u8]| {
         let mut bytes = bytes.to_vec();
-        let [at, from] =
-            [(); 2].map(|()| usize::try_from(below(seed, bytes.len() as u64)).unwrap());
+        let [at, from] = [(); 2].map(|()| dice.usize(..bytes.len()));
         bytes[at] = bytes[from];
         bytes
     };

@@ -145,25 +145,20 @@ const SETTLED: i32 = 6;
 fn groups_settle_with_all_partitions_and_equal_shares() {
     // Proves for random subscriptions and departures: after a few rebalances nothing moves,
     // each partition has one reader, and nobody could take one from a member that has two more.
-    let mut state = 1_u64;
-    let mut below = move |limit: u64| {
-        state = state
-            .wrapping_mul(6_364_136_223_846_793_005)
-            .wrapping_add(1);
-        (state >> 33) % limit
-    };
+    let mut dice = fastrand::Rng::with_seed(1);
     let topics = ["t", "u", "v"];
     for round in 0..300 {
         let sizes: Sizes = { topics.iter() }
-            .map(|topic| ((*topic).to_owned(), i32::try_from(below(9)).unwrap()))
+            .map(|topic| ((*topic).to_owned(), dice.i32(0..9)))
             .collect();
         let mut group = Members::new();
         for generation in 1..=10 * SETTLED {
             if generation % SETTLED == 1 {
-                group.retain(|_, _| below(4) > 0);
-                for _ in 0..below(4) {
-                    let wanted: Vec<&str> = topics.into_iter().filter(|_| below(3) > 0).collect();
-                    group.insert(below(1_000).to_string(), member(&wanted, &[], -1));
+                group.retain(|_, _| dice.u32(..4) > 0);
+                for _ in 0..dice.u32(..4) {
+                    let wanted: Vec<&str> =
+                        topics.into_iter().filter(|_| dice.u32(..3) > 0).collect();
+                    group.insert(dice.u32(..1_000).to_string(), member(&wanted, &[], -1));
                 }
             }
             let assignment = Strategy::CooperativeSticky.assign(&group, &sizes);
