@@ -226,7 +226,7 @@ fn a_transaction_that_hangs_is_found_and_aborted_and_no_other() {
         let found: serde_json::Value = serde_json::from_str(&ran.out).unwrap();
         let found = found.as_array().unwrap().iter();
         found
-            .map(|open| open["producer"].as_i64().unwrap())
+            .map(|open| open["producer_id"].as_i64().unwrap())
             .collect::<Vec<_>>()
     };
     assert_eq!(found(), [FORGOTTEN.0]);

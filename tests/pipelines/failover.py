@@ -76,6 +76,6 @@ def lag_unevenly(journey, east, west):
 
 
 def names_producer(report, transactions, output):
-    own = {one["producer"] for one in transactions if one["id"].startswith(output.transactional_prefix)}
+    own = {one["producer_id"] for one in transactions if one["id"].startswith(output.transactional_prefix)}
     assert own, f"{output.name} is not among {transactions}"
     return any(one["producer_id"] in own for one in report.get("producers_at_risk", ()))

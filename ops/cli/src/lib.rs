@@ -25,7 +25,6 @@ mod gaps;
 pub mod group;
 pub mod health;
 mod input;
-mod json;
 mod line;
 pub mod mirror;
 pub mod node;

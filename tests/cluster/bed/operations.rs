@@ -259,7 +259,7 @@ fn a_hidden_transaction_does_not_hang(bed: &Bed) {
         hank.http().get("/hanging-transactions?older_than_ms=0")["total"],
         0
     );
-    let id = &admin.json("transaction describe live")["producer"];
+    let id = &admin.json("transaction describe live")["producer_id"];
     let abort = format!("transaction abort frozen -p 0 --producer {id}");
     refused(&hank, &abort, "may not describe every transactional");
     producer.commit().unwrap();

@@ -12,7 +12,6 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, headline, print, table};
 
 use crate::connect::{BRIEF_PATIENCE, connect};
-use crate::json::with_old_keys;
 use crate::{CliError, gaps};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
@@ -121,9 +120,7 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
 }
 
 fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
-    let partitions = progress
-        .iter()
-        .map(|at| with_old_keys(&GroupOffset::of(at), &[("latest", "end_offset")]));
+    let partitions = progress.iter().map(GroupOffset::of);
     let members = group.members.iter().map(|member| {
         json!({
             "id": member.id,

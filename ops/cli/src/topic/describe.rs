@@ -393,8 +393,6 @@ fn to_json(
                 "leader_epoch": partition.leader_epoch.0,
                 "replicas": ids(&partition.replicas),
                 "in_sync": ids(&partition.in_sync),
-                "earliest": earliest,
-                "latest": latest,
                 "start_offset": earliest,
                 "end_offset": latest,
                 "size_bytes": size_bytes,
@@ -518,7 +516,11 @@ mod tests {
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);
-        assert_eq!(value["partitions"][0]["latest"], serde_json::Value::Null);
+        assert_eq!(value["partitions"][0]["start_offset"], 3);
+        assert_eq!(
+            value["partitions"][0].get("end_offset"),
+            Some(&serde_json::Value::Null)
+        );
         assert_eq!(value["partitions"][0]["size_bytes"], 1_536);
         assert_eq!(value["settings"][0]["is_default"], true);
         assert_eq!(value["settings"][0]["set_by"], "default");

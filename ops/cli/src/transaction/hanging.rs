@@ -17,7 +17,6 @@ use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
-use crate::json::with_old_keys;
 use crate::time::Age;
 
 /// Show transactions that are open in a partition but that no coordinator will end.
@@ -91,14 +90,7 @@ fn shown(hanging: &[OpenTransaction], now_ms: i64, format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let old = [
-                ("producer", "producer_id"),
-                ("epoch", "producer_epoch"),
-                ("start", "start_offset"),
-            ];
-            let rows = hanging
-                .iter()
-                .map(|open| with_old_keys(&Hanging::of(open), &old));
+            let rows = hanging.iter().map(Hanging::of);
             format!("{}\n", json!(rows.collect::<Vec<_>>()))
         }
     }
@@ -173,7 +165,7 @@ mod tests {
         );
         let text = shown(&[open()], 91_000, Format::Json);
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
-        assert_eq!(value[0]["producer"], 4_000);
+        assert_eq!(value[0]["producer_id"], 4_000);
         assert_eq!(value[0]["last_write_ms"], 1_000);
     }
 }

@@ -11,7 +11,6 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{headline, print, table};
 
 use crate::connect::connect;
-use crate::json::with_old_keys;
 use crate::time::Age;
 use crate::{CliError, gaps};
 
@@ -62,10 +61,7 @@ fn to_list(transactions: &[ListedTransaction], format: Format) -> String {
             table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => {
-            let old = [("producer", "producer_id")];
-            let rows = transactions
-                .iter()
-                .map(|it| with_old_keys(&TransactionSummary::of(it), &old));
+            let rows = transactions.iter().map(TransactionSummary::of);
             format!("{}\n", json!(rows.collect::<Vec<_>>()))
         }
     }
@@ -135,9 +131,7 @@ fn to_text(described: &TransactionDescription, now_ms: i64) -> String {
 }
 
 fn to_json(described: &TransactionDescription) -> String {
-    let old = [("producer", "producer_id"), ("epoch", "producer_epoch")];
-    let value = with_old_keys(&TransactionDetails::of(described), &old);
-    format!("{value}\n")
+    format!("{}\n", json!(TransactionDetails::of(described)))
 }
 
 #[cfg(test)]
@@ -163,7 +157,7 @@ mod tests {
         );
         assert_eq!(
             to_list(&listed, Format::Json),
-            "[{\"coordinator\":1,\"id\":\"copier\",\"producer\":4000,\"producer_id\":4000,\"state\":\"Ongoing\"}]\n"
+            "[{\"coordinator\":1,\"id\":\"copier\",\"producer_id\":4000,\"state\":\"Ongoing\"}]\n"
         );
     }
 
