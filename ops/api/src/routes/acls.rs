@@ -3,16 +3,17 @@
 use std::net::{IpAddr, Ipv4Addr};
 
 use axum::response::Response;
-use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_operations::acls;
 use streambus_operations::acls::{Directory, ScopedAcl, UserRights};
 use streambus_operations::preview::Preview;
+use streambus_operations::results::{
+    AclOperation, AclRule, Explanation, PatternType, Permission, ResourceType,
+};
 use streambus_proto::acl;
 use streambus_proto::acl::{Acl, AclFilter, CLUSTER_NAME, WILDCARD};
-use utoipa::openapi::RefOr;
-use utoipa::openapi::schema::{ObjectBuilder, Schema, Type};
-use utoipa::{IntoParams, PartialSchema, ToSchema};
+use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
 use crate::page::{Page, Paging};
@@ -26,66 +27,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(explain_acl))
 }
 
-/// Wraps the enums of the protocol, so that the API has each of their values.
-macro_rules! named {
-    ($($name:ident)*) => {$(
-        #[derive(Clone, Copy)]
-        struct $name(acl::$name);
-
-        impl $name {
-            fn names() -> Vec<String> {
-                acl::$name::ALL.iter().map(|one| one.as_str().replace('-', "_")).collect()
-            }
-        }
-
-        impl Serialize for $name {
-            fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
-                serializer.serialize_str(&self.0.as_str().replace('-', "_"))
-            }
-        }
-
-        impl<'de> Deserialize<'de> for $name {
-            fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                let name = String::deserialize(deserializer)?;
-                let wrong = || de::Error::custom(format!("{name:?} is not in: {}", Self::names().join(", ")));
-                acl::$name::from_name(&name).map($name).ok_or_else(wrong)
-            }
-        }
-
-        impl PartialSchema for $name {
-            fn schema() -> RefOr<Schema> {
-                ObjectBuilder::new().schema_type(Type::String).enum_values(Some(Self::names())).into()
-            }
-        }
-
-        impl ToSchema for $name {}
-    )*};
-}
-
-named!(ResourceType PatternType AclOperation Permission);
-
-/// One rule. Answers have all its fields.
-#[derive(Serialize, Deserialize, ToSchema)]
-#[serde(deny_unknown_fields)]
-struct AclRule {
-    /// Such as `User:alice` or `User:*`. An operator names a tenant's user as `User:shop/till`.
-    #[schema(example = "User:alice")]
-    principal: String,
-    /// An address or a range. The default is `*`.
-    host: Option<String>,
-    resource_type: ResourceType,
-    /// A name, a prefix, or `*`. That of the cluster is `kafka-cluster`, and may be left out.
-    resource_name: Option<String>,
-    /// The default is `literal`. `match` is only for filters.
-    pattern_type: Option<PatternType>,
-    operation: AclOperation,
-    /// The default is `allow`.
-    permission: Option<Permission>,
-    /// Why the rule matches no request. Only such rules have this field; Kafka's API accepts them.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    never_matches: Option<String>,
-}
-
 /// The name of a resource. Only that of the cluster may be left out.
 fn resource_name(kind: ResourceType, name: Option<String>) -> Result<String, ApiError> {
     let of_cluster = (kind.0 == acl::ResourceType::Cluster).then(|| CLUSTER_NAME.to_owned());
@@ -93,43 +34,19 @@ fn resource_name(kind: ResourceType, name: Option<String>) -> Result<String, Api
         .ok_or_else(|| ApiError::bad_request("resource_name is missing"))
 }
 
-impl AclRule {
-    fn of(acl: &Acl) -> AclRule {
-        AclRule {
-            principal: acl.principal.clone(),
-            host: Some(acl.host.clone()),
-            resource_type: ResourceType(acl.resource_type),
-            resource_name: Some(acl.name.clone()),
-            pattern_type: Some(PatternType(acl.pattern)),
-            operation: AclOperation(acl.operation),
-            permission: Some(Permission(acl.permission)),
-            never_matches: None,
-        }
-    }
-
-    fn marked(directory: &mut Directory<'_>, acls: &[ScopedAcl]) -> Result<Vec<AclRule>, ApiError> {
-        let rules = acls.iter().map(|scoped| {
-            Ok(AclRule {
-                never_matches: acls::find_flaw(directory, scoped)?,
-                ..AclRule::of(&scoped.to_acl())
-            })
-        });
-        rules.collect()
-    }
-
-    fn completed(self) -> Result<Acl, ApiError> {
-        Ok(Acl {
-            name: resource_name(self.resource_type, self.resource_name)?,
-            resource_type: self.resource_type.0,
-            pattern: self
-                .pattern_type
-                .map_or(acl::PatternType::Literal, |it| it.0),
-            principal: self.principal,
-            host: self.host.unwrap_or_else(|| WILDCARD.to_owned()),
-            operation: self.operation.0,
-            permission: self.permission.map_or(acl::Permission::Allow, |it| it.0),
-        })
-    }
+/// Fills in the defaults of a rule from a request.
+fn complete_rule(rule: AclRule) -> Result<Acl, ApiError> {
+    Ok(Acl {
+        name: resource_name(rule.resource_type, rule.resource_name)?,
+        resource_type: rule.resource_type.0,
+        pattern: rule
+            .pattern_type
+            .map_or(acl::PatternType::Literal, |it| it.0),
+        principal: rule.principal,
+        host: rule.host.unwrap_or_else(|| WILDCARD.to_owned()),
+        operation: rule.operation.0,
+        permission: rule.permission.map_or(acl::Permission::Allow, |it| it.0),
+    })
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -202,7 +119,7 @@ async fn list_acls(
             )
         };
         let page = paging.of(found, key)?;
-        let rules = AclRule::marked(directory, &page.items)?;
+        let rules = AclRule::with_flaws(directory, &page.items)?;
         Ok(page.with(rules))
     };
     session.run(work).await
@@ -231,7 +148,7 @@ async fn create_acls(session: Session, Body(new): Body<NewAcls>) -> Response {
         let acls: Vec<Acl> = new
             .acls
             .into_iter()
-            .map(AclRule::completed)
+            .map(complete_rule)
             .collect::<Result<_, _>>()?;
         let directory = &mut Directory::open(client)?;
         acls::create(directory, &acls, session.dry_run)?;
@@ -259,7 +176,7 @@ async fn delete_acls(session: Session, Params(query): Params<AclQuery>) -> Respo
         )?;
         Ok(ChangedAcls {
             dry_run: session.dry_run,
-            acls: AclRule::marked(directory, &acls)?,
+            acls: AclRule::with_flaws(directory, &acls)?,
             preview: session.preview(|| Preview::of_acl_deletion(acls.len())),
         })
     };
@@ -282,18 +199,6 @@ struct ExplainQuery {
     host: Option<IpAddr>,
 }
 
-#[derive(Serialize, ToSchema)]
-struct Explanation {
-    allowed: bool,
-    /// `acl`, `super_user`, `tenant_admin`, `no_acl`, `open` without any ACL, `protected` for a
-    /// service's topic, or `not_for_tenants`.
-    reason: &'static str,
-    /// The ACL that decides.
-    acl: Option<AclRule>,
-    /// False if the caller may not read the super users. Then only ACLs are explained.
-    knows_super_users: bool,
-}
-
 /// Whether a user may do something, and which rule decides.
 #[utoipa::path(get, path = "/acls/explain", tag = "security", params(ExplainQuery), responses((status = 200, body = Explanation)))]
 async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> Response {
@@ -306,12 +211,7 @@ async fn explain_acl(session: Session, Params(query): Params<ExplainQuery>) -> R
         let directory = &mut Directory::open(client)?;
         let rights = UserRights::of(directory, &query.principal, host)?;
         let ruling = rights.explain(client, query.operation.0, (query.resource_type.0, &name))?;
-        Ok(Explanation {
-            allowed: ruling.allows(),
-            reason: ruling.as_str(),
-            acl: rights.deciding_acl(ruling).as_ref().map(AclRule::of),
-            knows_super_users: rights.knows_super_users(),
-        })
+        Ok(Explanation::of(&rights, ruling))
     };
     session.run(work).await
 }

@@ -1,6 +1,5 @@
 //! The cluster as a whole: who the caller is, health, upgrades and rebalancing.
 
-use std::collections::BTreeMap;
 use std::time::Instant;
 
 use axum::http::{HeaderMap, StatusCode};
@@ -10,12 +9,11 @@ use streambus_client::blocking::Client;
 use streambus_operations::health::HealthReport;
 use streambus_operations::nodes::Node;
 use streambus_operations::rebalance::RebalancePlan;
-use streambus_operations::results::{NodeProblem, NodeVersions, PlannedMove};
+use streambus_operations::results::{ClusterHealth, NodeVersions, Rebalance};
 use streambus_operations::upgrade::ClusterVersions;
 use streambus_operations::{nodes, upgrade};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::principal::Principal;
-use streambus_rules::rebalance::Load;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -119,71 +117,13 @@ async fn get_cluster(session: Session) -> Response {
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct ClusterHealth {
-    /// Whether all nodes run without a problem, and each partition has a leader, all its replicas,
-    /// and stays.
-    healthy: bool,
-    has_controller: bool,
-    /// The numbers of partitions are null without a controller.
-    partitions: Option<usize>,
-    leaderless: Option<usize>,
-    under_replicated: Option<usize>,
-    reassigning: Option<usize>,
-    /// The number of nodes, running or not.
-    nodes: usize,
-    /// The number of nodes that answer.
-    nodes_in_service: usize,
-    /// Nodes that the controller has taken out of service. Other silent nodes are in `problems`.
-    nodes_down: Vec<i32>,
-    /// Those of `nodes_down` that hold nothing, so that the next step is their removal.
-    nodes_removable: Vec<i32>,
-    slow_disks: Vec<i32>,
-    /// Nodes that refuse records for lack of space.
-    full_disks: Vec<i32>,
-    problems: Vec<NodeProblem>,
-    /// Disks and links that have long been much slower than the others, a quorum that one rack can
-    /// stop, and nodes with weaker security settings. They leave it healthy.
-    outliers: Vec<NodeProblem>,
-    details: HealthDetails,
-}
-
-/// The indexes of partitions, by topic.
-#[derive(Serialize, ToSchema)]
-struct HealthDetails {
-    leaderless: BTreeMap<String, Vec<i32>>,
-    under_replicated: BTreeMap<String, Vec<i32>>,
-    reassigning: BTreeMap<String, Vec<i32>>,
-}
-
 /// Whether the nodes run and the partitions have their replicas. The status is 200 either way.
 #[utoipa::path(get, path = "/cluster/health", tag = "cluster", responses((status = 200, body = ClusterHealth)))]
 async fn get_cluster_health(session: Session) -> Response {
     let work = |client: &mut Client, session: &Session| {
         Right::on_cluster(AclOperation::Describe).require(client)?;
         let report = HealthReport::new(&mut session.seeing_all()?)?;
-        let known = |count| report.silent_voters.is_none().then_some(count);
-        Ok(ClusterHealth {
-            healthy: report.is_healthy(),
-            has_controller: report.silent_voters.is_none(),
-            partitions: known(report.partitions),
-            leaderless: known(report.leaderless.count()),
-            under_replicated: known(report.incomplete.count()),
-            reassigning: known(report.moving.count()),
-            nodes: report.nodes,
-            nodes_in_service: report.nodes_in_service,
-            nodes_down: report.nodes_down,
-            nodes_removable: report.nodes_removable,
-            slow_disks: report.slow_disks,
-            full_disks: report.full_disks,
-            problems: report.problems.into_iter().map(NodeProblem::of).collect(),
-            outliers: report.outliers.into_iter().map(NodeProblem::of).collect(),
-            details: HealthDetails {
-                leaderless: report.leaderless.0,
-                under_replicated: report.incomplete.0,
-                reassigning: report.moving.0,
-            },
-        })
+        Ok(ClusterHealth::of(report))
     };
     session.run(work).await
 }
@@ -245,29 +185,6 @@ async fn finalize_upgrade(session: Session) -> Response {
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct Rebalance {
-    dry_run: bool,
-    moves: Vec<PlannedMove>,
-    nodes: Vec<NodeBalance>,
-    /// What the plan leaves alone, and why.
-    notes: Vec<String>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct NodeBalance {
-    node: i32,
-    before: NodeLoad,
-    after: NodeLoad,
-}
-
-#[derive(Serialize, ToSchema)]
-struct NodeLoad {
-    replicas: usize,
-    /// Preferred leaders.
-    leaders: usize,
-}
-
 /// Move partitions until nodes and cores are even. The node that is asked drives the moves.
 #[utoipa::path(post, path = "/cluster/rebalance", tag = "cluster", responses(
     (status = 200, description = "Nothing moves.", body = Rebalance),
@@ -283,24 +200,7 @@ async fn start_rebalance(session: Session) -> Response {
             ));
         }
         let plan = RebalancePlan::new(&mut session.seeing_all()?)?;
-        let summary = plan.summary();
-        let nodes = summary.nodes.into_iter().map(|(node, cores)| {
-            let [before, after] = cores.map(|cores| {
-                let Load { replicas, leaders } = Load::of_node(&cores);
-                NodeLoad { replicas, leaders }
-            });
-            NodeBalance {
-                node,
-                before,
-                after,
-            }
-        });
-        let answer = Rebalance {
-            dry_run: session.dry_run,
-            moves: summary.moves.iter().map(PlannedMove::of).collect(),
-            nodes: nodes.collect(),
-            notes: summary.notes,
-        };
+        let answer = Rebalance::of(&plan.summary(), session.dry_run);
         if session.dry_run || answer.moves.is_empty() {
             return Ok((StatusCode::OK, answer));
         }

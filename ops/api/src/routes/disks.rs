@@ -5,7 +5,7 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_operations::disks::{self, ChosenDisk};
-use streambus_operations::results::{Disk, PlannedMove};
+use streambus_operations::results::{Disk, DiskChange, PlannedMove};
 use streambus_proto::acl::AclOperation;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
@@ -44,15 +44,6 @@ struct ListedDisk {
 struct NamedDisk {
     /// As the node's settings name it.
     directory: String,
-}
-
-#[derive(Serialize, ToSchema)]
-struct DiskChange {
-    dry_run: bool,
-    node: i32,
-    directory: String,
-    /// The plan of a drain.
-    moves: Vec<PlannedMove>,
 }
 
 /// The data directories of all nodes.

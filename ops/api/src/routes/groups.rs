@@ -1,20 +1,17 @@
 //! Consumer groups and share groups: their members and lag, and where they continue.
 
-use std::collections::BTreeSet;
-
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
-use streambus_client::blocking::{Client, GroupDescription};
+use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
 use streambus_operations::groups;
-use streambus_operations::groups::{Group, GroupFilter, GroupProgress, lags};
+use streambus_operations::groups::{Group, GroupFilter};
 use streambus_operations::int64::Int64;
 use streambus_operations::preview::Preview;
-use streambus_operations::results::{GroupOffset, Missing, MovedOffset, PartitionName};
+use streambus_operations::results::{GroupDetails, GroupOffset, GroupSummary, MovedOffset};
 use streambus_operations::seek::{SeekPlan, SeekTarget};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::ids::Offset;
-use streambus_proto::inserted::Inserted;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -31,44 +28,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_group, delete_group))
         .routes(routes!(list_group_offsets))
         .routes(routes!(seek_group))
-}
-
-#[derive(Serialize, ToSchema)]
-struct GroupSummary {
-    id: String,
-    /// Kafka's name, such as `Stable` or `Empty`.
-    state: String,
-    /// `classic`, `consumer` or `share`.
-    protocol: &'static str,
-    member_count: usize,
-    topics: Vec<String>,
-    /// The records that it has not read. Null if it has committed no offset.
-    lag: Option<Int64>,
-    /// The largest lag in one partition.
-    lag_max: Option<Int64>,
-    /// Whether these leave out partitions whose leaders do not answer.
-    lag_is_partial: bool,
-    /// The records of partitions that a member reads without a committed offset. Up to this many
-    /// add to the lag.
-    uncommitted: Int64,
-}
-
-fn summary(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary {
-    let topics: BTreeSet<&str> = progress.iter().map(|one| &*one.partition.topic).inserted();
-    let (lag, lag_max) = lags(progress).unzip();
-    GroupSummary {
-        id: group.id.clone(),
-        state: group.state.clone(),
-        protocol: group.kind,
-        member_count: group.members.len(),
-        topics: topics.into_iter().map(str::to_owned).collect(),
-        lag: lag.map(Int64::saturating),
-        lag_max: lag_max.map(Int64::saturating),
-        uncommitted: Int64::saturating(groups::uncommitted(progress)),
-        lag_is_partial: progress
-            .iter()
-            .any(|one| one.committed.is_some() && one.latest.is_none()),
-    }
 }
 
 #[derive(Deserialize, IntoParams)]
@@ -137,7 +96,7 @@ async fn list_groups(
                     .as_ref()
                     .is_none_or(|it| *it == *one.partition.topic)
             });
-            summary(&group.description, &progress)
+            GroupSummary::of(&group.description, &progress)
         });
         let page = if by_lag {
             let most = |one: &GroupSummary| {
@@ -160,29 +119,6 @@ async fn list_groups(
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct GroupDetails {
-    #[serde(flatten)]
-    summary: GroupSummary,
-    /// Empty without members.
-    assignor: String,
-    /// The broker that looks after it.
-    coordinator: i32,
-    members: Vec<Member>,
-    /// What its figures lack. It is left out if they are whole.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    missing: Vec<Missing>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Member {
-    id: String,
-    instance_id: Option<String>,
-    client_id: String,
-    host: String,
-    assignment: Vec<PartitionName>,
-}
-
 /// A group and its members.
 #[utoipa::path(get, path = "/groups/{group}", tag = "groups", responses((status = 200, body = GroupDetails)))]
 async fn get_group(session: Session, Names(id): Names<String>) -> Response {
@@ -191,22 +127,7 @@ async fn get_group(session: Session, Names(id): Names<String>) -> Response {
         let (progress, gaps) = client
             .impatiently(|client| group.progress(client))?
             .partial();
-        let group = group.description;
-        let summary = summary(&group, &progress);
-        let members = group.members.into_iter().map(|member| Member {
-            assignment: member.assignment.iter().map(PartitionName::of).collect(),
-            id: member.id,
-            instance_id: member.instance_id,
-            client_id: member.client_id,
-            host: member.host,
-        });
-        Ok(GroupDetails {
-            summary,
-            assignor: group.assignor,
-            coordinator: group.coordinator.0,
-            members: members.collect(),
-            missing: gaps.iter().map(Missing::of).collect(),
-        })
+        Ok(GroupDetails::of(&group.description, &progress, &gaps))
     };
     session.run(work).await
 }

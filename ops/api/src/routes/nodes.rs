@@ -4,11 +4,10 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_client::router::Topic;
-use streambus_operations::checkup::Checkup;
 use streambus_operations::membership::set_maintenance;
-use streambus_operations::nodes::{Holdings, Node, known_topics};
+use streambus_operations::nodes::{Node, known_topics};
 use streambus_operations::preview::Preview;
-use streambus_operations::results::{DiskView, NodeProblem};
+use streambus_operations::results::NodeView;
 use streambus_operations::{membership, nodes};
 use streambus_proto::acl::AclOperation;
 use utoipa::{IntoParams, ToSchema};
@@ -25,74 +24,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(get_node, remove_node))
         .routes(routes!(get_maintenance, begin_maintenance, end_maintenance))
         .routes(routes!(add_voter, remove_voter))
-}
-
-#[derive(Serialize, ToSchema)]
-struct NodeView {
-    node: i32,
-    /// `running`, `down`, `unreachable`, `maintenance`, `full-disk` or `slow-disk`.
-    state: &'static str,
-    /// Whether it is down and holds nothing, so that the next step is its removal.
-    removable: bool,
-    /// `controller`, `voter` or `observer`.
-    role: &'static str,
-    host: Option<String>,
-    rack: Option<String>,
-    /// The numbers of replicas and leaders are null without a controller.
-    replicas: Option<usize>,
-    leaders: Option<usize>,
-    /// Empty while the node is down. There is one if the listener shows the node as one broker.
-    cores: Vec<CoreView>,
-    /// Its data directories. Empty if it does not answer.
-    disks: Vec<DiskView>,
-    problems: Vec<NodeProblem>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct CoreView {
-    core: i32,
-    /// Its id in Kafka's protocol.
-    broker: i32,
-    host: String,
-    port: u16,
-    replicas: Option<usize>,
-    leaders: Option<usize>,
-}
-
-fn view(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<NodeView, ApiError> {
-    let cores = node.brokers.iter().map(|broker| {
-        let held = topics.map(|all| Holdings::of(all, |id| *id == broker.id));
-        CoreView {
-            core: broker.id.0 - node.ids.start.0,
-            broker: broker.id.0,
-            host: broker.host.clone(),
-            port: broker.port,
-            replicas: held.map(|it| it.replicas),
-            leaders: held.map(|it| it.leaders),
-        }
-    });
-    let held = topics.map(|all| node.holdings(all));
-    let first = node.brokers.first();
-    let checkup = Checkup::with_disks(client, node);
-    let state = checkup.state(node.state(client)?);
-    let disks = checkup.disks.into_iter().map(DiskView::of);
-    let problems = checkup
-        .problems
-        .into_iter()
-        .map(|one| NodeProblem::of((node.number, one)));
-    Ok(NodeView {
-        node: node.number,
-        state,
-        removable: membership::is_removable(client, node, topics),
-        role: node.role.as_str(),
-        host: first.map(|broker| broker.host.clone()),
-        rack: first.and_then(|broker| broker.rack.clone()),
-        replicas: held.map(|it| it.replicas),
-        leaders: held.map(|it| it.leaders),
-        cores: cores.collect(),
-        disks: disks.collect(),
-        problems: problems.collect(),
-    })
 }
 
 /// The nodes, a client that sees all, and all topics unless there is no controller.
@@ -115,7 +46,7 @@ async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Respons
         let views = page
             .items
             .iter()
-            .map(|node| view(&mut all, node, topics.as_deref()));
+            .map(|node| NodeView::gather(&mut all, node, topics.as_deref()));
         Ok(page.with(views.collect::<Result<_, _>>()?))
     };
     session.run(work).await
@@ -126,7 +57,8 @@ async fn list_nodes(session: Session, Params(paging): Params<Paging>) -> Respons
 async fn get_node(session: Session, Names(number): Names<i32>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         let (nodes, mut all, topics) = survey(client, session)?;
-        view(&mut all, Node::among(&nodes, number)?, topics.as_deref())
+        let node = Node::among(&nodes, number)?;
+        Ok(NodeView::gather(&mut all, node, topics.as_deref())?)
     };
     session.run(work).await
 }

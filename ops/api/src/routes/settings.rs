@@ -6,7 +6,8 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, ConfigChange, ConfigEntry, ConfigOperation};
 use streambus_operations::preview::Preview;
-use streambus_operations::settings::{SettingsOwner, set_by, set_without_effect};
+use streambus_operations::results::Setting;
+use streambus_operations::settings::{SettingsOwner, set_without_effect};
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -22,32 +23,8 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_group_settings, alter_group_settings))
 }
 
-#[derive(Serialize, ToSchema)]
-struct Setting {
-    /// Kafka's name.
-    name: String,
-    /// Null if it has none, or is a secret.
-    value: Option<String>,
-    /// For a topic, the value that it has without one of its own.
-    default: Option<String>,
-    /// `topic`, `group`, `node`, `cluster`, `file` or `default`.
-    source: &'static str,
-    /// Whether a change needs a restart.
-    read_only: bool,
-    sensitive: bool,
-    documentation: Option<String>,
-}
-
 fn page(paging: &Paging, entries: Vec<ConfigEntry>) -> Result<Page<Setting>, ApiError> {
-    let settings = entries.into_iter().map(|entry| Setting {
-        source: set_by(&entry),
-        name: entry.name,
-        value: entry.value,
-        default: None,
-        read_only: entry.read_only,
-        sensitive: entry.is_sensitive,
-        documentation: entry.documentation,
-    });
+    let settings = entries.into_iter().map(Setting::of);
     paging.of(settings, |setting| setting.name.clone())
 }
 

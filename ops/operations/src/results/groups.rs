@@ -1,11 +1,63 @@
-//! The offsets of groups.
+//! Groups, their members and their offsets.
+
+use std::collections::BTreeSet;
 
 use serde::Serialize;
+use streambus_client::blocking::GroupDescription;
+use streambus_client::gathered::Gap;
+use streambus_proto::inserted::Inserted;
 use utoipa::ToSchema;
 
-use crate::groups::GroupProgress;
+use super::{Missing, PartitionName};
+use crate::groups::{GroupProgress, lags, uncommitted};
 use crate::int64::Int64;
 use crate::seek::OffsetChange;
+
+/// A group with its lag.
+#[derive(Serialize, ToSchema)]
+pub struct GroupSummary {
+    /// The group's id.
+    pub id: String,
+    /// Kafka's name, such as `Stable` or `Empty`.
+    state: String,
+    /// `classic`, `consumer` or `share`.
+    protocol: &'static str,
+    member_count: usize,
+    topics: Vec<String>,
+    /// The records that it has not read. Null if it has committed no offset.
+    pub lag: Option<Int64>,
+    /// The largest lag in one partition.
+    lag_max: Option<Int64>,
+    /// Whether these leave out partitions whose leaders do not answer.
+    lag_is_partial: bool,
+    /// The records of partitions that a member reads without a committed offset. Up to this many
+    /// add to the lag.
+    pub uncommitted: Int64,
+}
+
+/// A group with its lag and its members.
+#[derive(Serialize, ToSchema)]
+pub struct GroupDetails {
+    #[serde(flatten)]
+    summary: GroupSummary,
+    /// Empty without members.
+    assignor: String,
+    /// The broker that looks after it.
+    coordinator: i32,
+    members: Vec<Member>,
+    /// What its figures lack. It is left out if they are whole.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct Member {
+    id: String,
+    instance_id: Option<String>,
+    client_id: String,
+    host: String,
+    assignment: Vec<PartitionName>,
+}
 
 /// Where a group is in a partition.
 #[derive(Serialize, ToSchema)]
@@ -33,6 +85,47 @@ pub struct MovedOffset {
     pub partition: i32,
     before: Option<Int64>,
     after: Int64,
+}
+
+impl GroupSummary {
+    /// The result for what an operation has found.
+    pub fn of(group: &GroupDescription, progress: &[GroupProgress]) -> GroupSummary {
+        let topics: BTreeSet<&str> = progress.iter().map(|one| &*one.partition.topic).inserted();
+        let (lag, lag_max) = lags(progress).unzip();
+        GroupSummary {
+            id: group.id.clone(),
+            state: group.state.clone(),
+            protocol: group.kind,
+            member_count: group.members.len(),
+            topics: topics.into_iter().map(str::to_owned).collect(),
+            lag: lag.map(Int64::saturating),
+            lag_max: lag_max.map(Int64::saturating),
+            uncommitted: Int64::saturating(uncommitted(progress)),
+            lag_is_partial: progress
+                .iter()
+                .any(|one| one.committed.is_some() && one.latest.is_none()),
+        }
+    }
+}
+
+impl GroupDetails {
+    /// The result for what an operation has found. `gaps` are those of `progress`.
+    pub fn of(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> GroupDetails {
+        let members = group.members.iter().map(|member| Member {
+            id: member.id.clone(),
+            instance_id: member.instance_id.clone(),
+            client_id: member.client_id.clone(),
+            host: member.host.clone(),
+            assignment: member.assignment.iter().map(PartitionName::of).collect(),
+        });
+        GroupDetails {
+            summary: GroupSummary::of(group, progress),
+            assignor: group.assignor.clone(),
+            coordinator: group.coordinator.0,
+            members: members.collect(),
+            missing: gaps.iter().map(Missing::of).collect(),
+        }
+    }
 }
 
 impl GroupOffset {

@@ -1,8 +1,88 @@
 //! Nodes, their versions, their disks and their problems.
 
 use serde::Serialize;
-use streambus_client::blocking::{Feature, HealthProblem, LogDir, NodeDisk};
+use streambus_client::blocking::{Client, Feature, HealthProblem, LogDir, NodeDisk};
+use streambus_client::router::Topic;
 use utoipa::ToSchema;
+
+use crate::checkup::Checkup;
+use crate::nodes::{Holdings, Node};
+use crate::{Result, membership};
+
+/// A node with its cores and its disks.
+#[derive(Serialize, ToSchema)]
+pub struct NodeView {
+    /// The node's number.
+    pub node: i32,
+    /// `running`, `down`, `unreachable`, `maintenance`, `full-disk` or `slow-disk`.
+    pub state: &'static str,
+    /// Whether it is down and holds nothing, so that the next step is its removal.
+    removable: bool,
+    /// `controller`, `voter` or `observer`.
+    pub role: &'static str,
+    host: Option<String>,
+    /// Null if it has none, or is down.
+    pub rack: Option<String>,
+    /// The numbers of replicas and leaders are null without a controller.
+    pub replicas: Option<usize>,
+    /// The partitions that it leads.
+    pub leaders: Option<usize>,
+    /// Empty while the node is down. There is one if the listener shows the node as one broker.
+    cores: Vec<CoreView>,
+    /// Its data directories. Empty if it does not answer.
+    pub disks: Vec<DiskView>,
+    problems: Vec<NodeProblem>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct CoreView {
+    core: i32,
+    /// Its id in Kafka's protocol.
+    broker: i32,
+    host: String,
+    port: u16,
+    replicas: Option<usize>,
+    leaders: Option<usize>,
+}
+
+impl NodeView {
+    /// Asks a node about itself. `topics` is `None` without a controller.
+    pub fn gather(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<NodeView> {
+        let cores = node.brokers.iter().map(|broker| {
+            let held = topics.map(|all| Holdings::of(all, |id| *id == broker.id));
+            CoreView {
+                core: broker.id.0 - node.ids.start.0,
+                broker: broker.id.0,
+                host: broker.host.clone(),
+                port: broker.port,
+                replicas: held.map(|it| it.replicas),
+                leaders: held.map(|it| it.leaders),
+            }
+        });
+        let held = topics.map(|all| node.holdings(all));
+        let first = node.brokers.first();
+        let checkup = Checkup::with_disks(client, node);
+        let state = checkup.state(node.state(client)?);
+        let disks = checkup.disks.into_iter().map(DiskView::of);
+        let problems = checkup
+            .problems
+            .into_iter()
+            .map(|one| NodeProblem::of((node.number, one)));
+        Ok(NodeView {
+            node: node.number,
+            state,
+            removable: membership::is_removable(client, node, topics),
+            role: node.role.as_str(),
+            host: first.map(|broker| broker.host.clone()),
+            rack: first.and_then(|broker| broker.rack.clone()),
+            replicas: held.map(|it| it.replicas),
+            leaders: held.map(|it| it.leaders),
+            cores: cores.collect(),
+            disks: disks.collect(),
+            problems: problems.collect(),
+        })
+    }
+}
 
 /// A data directory of a node.
 #[derive(Serialize, ToSchema)]
