@@ -140,7 +140,7 @@ fn settings_of_the_cluster_and_of_a_node_are_set_and_shown() {
     let get = |flags: &str| {
         let shown = config(&format!("get retention.ms --format=json{flags}"));
         let shown: Value = serde_json::from_str(&shown).unwrap();
-        json!([shown[0]["value"], shown[0]["set_by"]])
+        json!([shown[0]["value"], shown[0]["source"]])
     };
     assert_eq!(get(""), json!(["604800000", "default"]));
     config("set topics.retention_ms 1d");

@@ -4,17 +4,17 @@ mod explain;
 mod selection;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
 use streambus_operations::acls::{self, Directory, ScopedAcl};
 use streambus_operations::preview::Preview;
+use streambus_operations::results::AclRule;
 use streambus_proto::acl::{Acl, AclOperation};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print, table};
 
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect;
+use crate::{CliError, json};
 use selection::{Selection, operations, principal};
 
 /// What users may do.
@@ -209,16 +209,6 @@ impl DeleteAcls {
     }
 }
 
-const FIELDS: [&str; 7] = [
-    "permission",
-    "principal",
-    "host",
-    "operation",
-    "resource_type",
-    "pattern",
-    "name",
-];
-
 fn cells(acl: &Acl) -> [&str; 7] {
     let kind = acl.resource_type.as_str();
     let pattern = acl.pattern.as_str();
@@ -233,16 +223,9 @@ fn cells(acl: &Acl) -> [&str; 7] {
     ]
 }
 
-fn to_json(acl: &Acl) -> Value {
-    FIELDS.into_iter().zip(cells(acl)).collect()
-}
-
 /// Prints ACLs. Those that match no request get the reason in a further column or field.
 fn show(directory: &mut Directory<'_>, acls: &[ScopedAcl], format: Format) -> Result<(), CliError> {
-    let mut marked = Vec::new();
-    for scoped in acls {
-        marked.push((scoped.to_acl(), acls::find_flaw(directory, scoped)?));
-    }
+    let rules = AclRule::with_flaws(directory, acls)?;
     let text = match format {
         Format::Text => {
             let mut titles = vec![
@@ -254,25 +237,17 @@ fn show(directory: &mut Directory<'_>, acls: &[ScopedAcl], format: Format) -> Re
                 "PATTERN",
                 "NAME",
             ];
-            let has_flaws = marked.iter().any(|(_, flaw)| flaw.is_some());
+            let has_flaws = rules.iter().any(|rule| rule.never_matches.is_some());
             titles.extend(has_flaws.then_some("NEVER MATCHES"));
-            let rows = marked.iter().map(|(acl, flaw)| {
-                let mut row = cells(acl).map(plain).to_vec();
-                row.extend(has_flaws.then(|| plain(flaw.as_deref().unwrap_or_default())));
+            let rows = acls.iter().zip(&rules).map(|(scoped, rule)| {
+                let mut row = cells(&scoped.to_acl()).map(plain).to_vec();
+                let flaw = rule.never_matches.as_deref().unwrap_or_default();
+                row.extend(has_flaws.then(|| plain(flaw)));
                 row
             });
             table(&titles, &rows.collect::<Vec<_>>())
         }
-        Format::Json => {
-            let objects = marked.iter().map(|(acl, flaw)| {
-                let mut object = to_json(acl);
-                if let Some(flaw) = flaw {
-                    object["never_matches"] = json!(flaw);
-                }
-                object
-            });
-            format!("{}\n", objects.collect::<Value>())
-        }
+        Format::Json => json::line(&rules),
     };
     print(&text).map(drop).map_err(CliError::Output)
 }

@@ -1,18 +1,17 @@
 //! `streambus disk`: shows the disks of the nodes, and empties one.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
 use streambus_client::blocking::NodeDisk;
 use streambus_operations::disks::{self, ChosenDisk};
-use streambus_operations::results::Disk;
+use streambus_operations::results::{Disk, DiskChange, PlannedMove};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count, print, table};
 use streambus_terminal::progress::printing;
 
-use crate::CliError;
 use crate::connect::connect_to_all;
 use crate::planned;
+use crate::{CliError, json};
 
 /// The disks of the nodes.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -133,14 +132,10 @@ impl ListDisks {
         ];
         let text = match self.format {
             Format::Text => table(&heads, &found.disks.iter().map(to_row).collect::<Vec<_>>()),
-            Format::Json => format!(
-                "{}\n",
-                found
-                    .disks
-                    .into_iter()
-                    .map(|(node, disk)| json!(Disk::of(node, disk)))
-                    .collect::<Value>()
-            ),
+            Format::Json => {
+                let disks = found.disks.into_iter();
+                json::array(disks.map(|(node, disk)| Disk::of(node, disk)))
+            }
         };
         print(&text).map_err(CliError::Output)?;
         if found.missing.is_empty() {
@@ -164,7 +159,15 @@ impl DrainDisk {
         let moves = disk.plan(&mut client)?;
         let text = match self.format {
             Format::Text => planned::to_text(&moves),
-            Format::Json => format!("{}\n", planned::to_json(&moves, self.dry_run)),
+            Format::Json => {
+                let change = DiskChange {
+                    dry_run: self.dry_run,
+                    node: self.node,
+                    directory: disk.disk().path.clone(),
+                    moves: moves.iter().map(PlannedMove::of).collect(),
+                };
+                planned::to_json(change, &moves)
+            }
         };
         print(&text).map_err(CliError::Output)?;
         if self.dry_run {

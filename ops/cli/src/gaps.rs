@@ -1,10 +1,8 @@
 //! How a command says what its answer lacks.
 
-use serde_json::{Value, json};
 use streambus_client::blocking::Client;
 use streambus_client::gathered::Gap;
 use streambus_operations::acls;
-use streambus_operations::results::Missing;
 use streambus_operations::tiers::UNREADABLE;
 use streambus_proto::acl::ResourceType;
 use streambus_terminal::output::plain;
@@ -26,13 +24,6 @@ pub(crate) fn check(gaps: &[Gap]) -> Result<(), CliError> {
     Err(CliError::Refused(format!(
         "the answer is not whole: {gaps}; see {more}`streambus cluster health`"
     )))
-}
-
-/// Adds the gaps to a JSON object as the REST API does, if there are any.
-pub(crate) fn add_to(gaps: &[Gap], object: &mut Value) {
-    if !gaps.is_empty() {
-        object["missing"] = gaps.iter().map(|gap| json!(Missing::of(gap))).collect();
-    }
 }
 
 /// For a command about all topics, of which the user may see only some.

@@ -25,6 +25,7 @@ mod gaps;
 pub mod group;
 pub mod health;
 mod input;
+pub mod json;
 mod line;
 pub mod mirror;
 pub mod node;

@@ -3,20 +3,18 @@
 mod restart;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
-use streambus_client::blocking::Client;
+use serde::Serialize;
 use streambus_client::router::Topic;
-use streambus_operations::checkup::Checkup;
 use streambus_operations::nodes;
 use streambus_operations::nodes::{Node, known_topics};
-use streambus_operations::results::DiskView;
+use streambus_operations::results::NodeView;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, print, table};
 
-use crate::CliError;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
+use crate::{CliError, json};
 
 /// The nodes of the cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -62,9 +60,24 @@ struct DescribeNode {
 }
 
 const NODE_COLUMNS: [&str; 8] = [
-    "node", "role", "state", "address", "rack", "leads", "copies", "free",
+    "NODE", "ROLE", "STATE", "ADDRESS", "RACK", "LEADS", "COPIES", "FREE",
 ];
-const REPLICA_COLUMNS: [&str; 3] = ["topic", "partition", "copy"];
+
+#[derive(Serialize)]
+struct DescribedNode<'a> {
+    #[serde(flatten)]
+    node: NodeView,
+    partitions: Vec<HostedReplica<'a>>,
+}
+
+/// A partition that the node has a replica of.
+#[derive(Serialize)]
+struct HostedReplica<'a> {
+    topic: &'a str,
+    partition: i32,
+    /// `leader`, `in-sync` or `behind`.
+    copy: &'static str,
+}
 
 impl NodeCommand {
     /// Runs the command. Returns `false` if `restart-safety` says no.
@@ -93,13 +106,19 @@ impl ListNodes {
                 "no controller answers, so states may be outdated and partitions are unknown"
             );
         }
-        let mut rows = Vec::new();
-        for node in nodes {
-            rows.push(summary(&mut client, &node, topics.as_deref())?);
+        let mut views = Vec::new();
+        for node in &nodes {
+            views.push(NodeView::gather(&mut client, node, topics.as_deref())?);
         }
         Ok(match self.format {
-            Format::Text => to_table(&NODE_COLUMNS, &rows),
-            Format::Json => format!("{}\n", json!(rows)),
+            Format::Text => {
+                let rows = nodes
+                    .iter()
+                    .zip(&views)
+                    .map(|(node, view)| node_row(node, view));
+                table(&NODE_COLUMNS, &rows.collect::<Vec<_>>())
+            }
+            Format::Json => json::line(&views),
         })
     }
 }
@@ -111,65 +130,70 @@ impl DescribeNode {
         let node = Node::among(&nodes, self.node)?;
         let topics = known_topics(&mut client, &nodes)?.ok_or_else(nodes::no_controller)?;
         note_hidden_topics(&mut client);
-        let mut summary = summary(&mut client, node, Some(&topics))?;
-        let replicas = replicas(node, &topics);
+        let described = DescribedNode {
+            node: NodeView::gather(&mut client, node, Some(&topics))?,
+            partitions: replicas(node, &topics),
+        };
         Ok(match self.format {
-            Format::Text => {
-                let several = summary["disks"].as_array().filter(|disks| disks.len() > 1);
-                let disks =
-                    several.map_or_default(|disks| to_table(&["path", "free"], disks) + "\n");
-                to_table(&NODE_COLUMNS, &[summary])
-                    + "\n"
-                    + &disks
-                    + &to_table(&REPLICA_COLUMNS, &replicas)
-            }
-            Format::Json => {
-                summary["partitions"] = json!(replicas);
-                format!("{summary}\n")
-            }
+            Format::Text => to_text(node, &described),
+            Format::Json => json::line(&described),
         })
     }
 }
 
-fn to_table(columns: &[&str], rows: &[Value]) -> String {
-    let cell = |value: &Value| match value {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => text.clone(),
-        other => other.to_string(),
-    };
-    let named = |row: &Value, name: &str| match row["free_bytes"].as_u64() {
-        Some(free) if name == "free" => bytes(free),
-        _ => cell(&row[name]),
-    };
-    let cells = |row: &Value| columns.iter().map(|name| named(row, name)).collect();
-    let header = columns.join(" ").to_uppercase();
-    let header: Vec<&str> = header.split(' ').collect();
-    table(
-        &header,
-        &rows.iter().map(cells).collect::<Vec<Vec<String>>>(),
+fn or_dash(cell: Option<String>) -> String {
+    cell.unwrap_or_else(|| "-".to_owned())
+}
+
+fn free_cell(free_bytes: Option<i64>) -> String {
+    or_dash(
+        free_bytes
+            .and_then(|free| u64::try_from(free).ok())
+            .map(bytes),
     )
 }
 
-/// Without a controller, the topics are unknown.
-fn summary(client: &mut Client, node: &Node, topics: Option<&[Topic]>) -> Result<Value, CliError> {
+/// `FREE` is the space of the disk that has the least.
+fn node_row(node: &Node, view: &NodeView) -> Vec<String> {
     let first = node.brokers.first();
-    let held = topics.map(|all| node.holdings(all));
-    let checkup = Checkup::with_disks(client, node);
-    let disks = checkup.disks.iter().cloned().map(DiskView::of);
-    Ok(json!({
-        "node": node.number,
-        "role": node.role.as_str(),
-        "state": checkup.state(node.state(client)?),
-        "free_bytes": checkup.free_bytes(),
-        "disks": disks.collect::<Vec<_>>(),
-        "address": first.map(|broker| format!("{}:{}", broker.host, broker.port)),
-        "rack": first.and_then(|broker| broker.rack.clone()),
-        "leads": held.map(|it| it.leaders),
-        "copies": held.map(|it| it.replicas),
-    }))
+    vec![
+        view.node.to_string(),
+        view.role.to_owned(),
+        view.state.to_owned(),
+        or_dash(first.map(|broker| format!("{}:{}", broker.host, broker.port))),
+        or_dash(view.rack.clone()),
+        or_dash(view.leaders.map(|count| count.to_string())),
+        or_dash(view.replicas.map(|count| count.to_string())),
+        free_cell(view.disks.iter().filter_map(|disk| disk.free_bytes).min()),
+    ]
 }
 
-fn replicas(node: &Node, topics: &[Topic]) -> Vec<Value> {
+/// The tables of the node, of its disks if it has several, and of its replicas.
+fn to_text(node: &Node, described: &DescribedNode<'_>) -> String {
+    let view = &described.node;
+    let mut tables = vec![table(&NODE_COLUMNS, &[node_row(node, view)])];
+    if view.disks.len() > 1 {
+        let rows = view
+            .disks
+            .iter()
+            .map(|disk| vec![disk.path.clone(), free_cell(disk.free_bytes)]);
+        tables.push(table(&["PATH", "FREE"], &rows.collect::<Vec<_>>()));
+    }
+    let rows = described.partitions.iter().map(|replica| {
+        vec![
+            replica.topic.to_owned(),
+            replica.partition.to_string(),
+            replica.copy.to_owned(),
+        ]
+    });
+    tables.push(table(
+        &["TOPIC", "PARTITION", "COPY"],
+        &rows.collect::<Vec<_>>(),
+    ));
+    tables.join("\n")
+}
+
+fn replicas<'a>(node: &Node, topics: &'a [Topic]) -> Vec<HostedReplica<'a>> {
     let mut replicas = Vec::new();
     for topic in topics {
         for one in topic
@@ -177,15 +201,18 @@ fn replicas(node: &Node, topics: &[Topic]) -> Vec<Value> {
             .values()
             .filter(|one| node.is_among(&one.replicas))
         {
-            let replica = if node.is_among(one.leader.as_slice()) {
+            let copy = if node.is_among(one.leader.as_slice()) {
                 "leader"
             } else if node.is_among(&one.in_sync) {
                 "in-sync"
             } else {
                 "behind"
             };
-            replicas
-                .push(json!({ "topic": &*topic.name, "partition": one.index, "copy": replica }));
+            replicas.push(HostedReplica {
+                topic: &topic.name,
+                partition: one.index,
+                copy,
+            });
         }
     }
     replicas

@@ -1,10 +1,11 @@
 //! Shows the moves of a plan.
 
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_operations::PlannedReassignment;
 use streambus_operations::nodes::ids;
-use streambus_operations::results::PlannedMove;
 use streambus_terminal::output::{bytes, table};
+
+use crate::json;
 
 /// A table, or nothing without moves. It has a column of directories only if a move names one.
 pub(crate) fn to_text(moves: &[PlannedReassignment]) -> String {
@@ -33,11 +34,18 @@ pub(crate) fn to_text(moves: &[PlannedReassignment]) -> String {
     }
 }
 
-pub(crate) fn to_json(moves: &[PlannedReassignment], is_dry_run: bool) -> Value {
-    json!({
-        "dry_run": is_dry_run,
-        "moves": moves.iter().map(PlannedMove::of).collect::<Vec<_>>(),
-        "bytes_to_copy": PlannedReassignment::total_bytes(moves),
+#[derive(Serialize)]
+struct PlanOutput<T> {
+    #[serde(flatten)]
+    plan: T,
+    bytes_to_copy: Option<u64>,
+}
+
+/// A plan with the bytes that all its `moves` copy.
+pub(crate) fn to_json(plan: impl Serialize, moves: &[PlannedReassignment]) -> String {
+    json::line(&PlanOutput {
+        plan,
+        bytes_to_copy: PlannedReassignment::total_bytes(moves),
     })
 }
 

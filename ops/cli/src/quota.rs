@@ -1,7 +1,6 @@
 //! `streambus quota`: Kafka's quotas for users, client ids and addresses.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::{QuotaEntity, QuotaValues};
 use streambus_operations::quotas;
 use streambus_operations::quotas::{KEYS, QuotaHolder};
@@ -11,8 +10,8 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
 
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Rates for users, client ids and addresses, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -199,7 +198,7 @@ impl ListQuotas {
             }
             Format::Json => {
                 let objects = all.into_iter().map(ClientQuotas::of);
-                format!("{}\n", json!(objects.collect::<Vec<_>>()))
+                json::array(objects)
             }
         };
         print(&text).map(drop).map_err(CliError::Output)

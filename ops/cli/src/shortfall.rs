@@ -1,6 +1,5 @@
 //! Shows topics that have fewer replicas than their replication factor, until more nodes join.
 
-use serde_json::{Value, json};
 use streambus_operations::topics::Shortfall;
 
 /// The most topics that a text names.
@@ -26,14 +25,4 @@ pub(crate) fn to_text(all: &[Shortfall]) -> String {
         "{}: each replica needs a node of its own, so the rest come as nodes join\n",
         parts.join(", ")
     )
-}
-
-/// Adds them to a JSON object, if there are any.
-pub(crate) fn add_to(all: &[Shortfall], object: &mut Value) {
-    let rows = all.iter().map(|one| {
-            json!({ "topic": one.topic, "replicas": one.replicas, "replication_factor": one.wanted })
-        });
-    if !all.is_empty() {
-        object["waiting_for_nodes"] = rows.collect();
-    }
 }

@@ -5,7 +5,6 @@ mod flags;
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
 use streambus_client::blocking::{TenantChange, TenantDescription};
 use streambus_operations::preview::Preview;
 use streambus_operations::results::Tenant;
@@ -15,9 +14,9 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::{connect, connect_to_all};
+use crate::{CliError, json};
 use flags::{CreateTenant, UpdateTenant};
 
 /// Tenants, which share the cluster as if each had its own.
@@ -155,11 +154,6 @@ fn set_status(bootstrap: &str, id: &str, status: TenantStatus) -> Result<(), Cli
     Ok(())
 }
 
-/// A tenant as the REST API shows it.
-fn as_json(tenant: &TenantDescription) -> Value {
-    json!(Tenant::of(tenant.clone(), None))
-}
-
 impl ListTenants {
     fn run(&self) -> Result<(), CliError> {
         let tenants = connect(&self.bootstrap)?.describe_tenants(None)?;
@@ -172,7 +166,7 @@ impl ListTenants {
                 let rows: Vec<_> = tenants.iter().map(row).collect();
                 table(&["TENANT", "NAME", "STATUS"], &rows)
             }
-            Format::Json => format!("{}\n", tenants.iter().map(as_json).collect::<Value>()),
+            Format::Json => json::array(tenants.into_iter().map(|tenant| Tenant::of(tenant, None))),
         };
         print(&text).map(drop).map_err(CliError::Output)
     }
@@ -183,7 +177,7 @@ impl GetTenant {
         let tenant = tenants::find(&mut connect(&self.bootstrap)?, &self.id)?;
         let text = match self.format {
             Format::Text => described(&tenant),
-            Format::Json => format!("{}\n", as_json(&tenant)),
+            Format::Json => json::line(&Tenant::of(tenant, None)),
         };
         print(&text).map(drop).map_err(CliError::Output)
     }

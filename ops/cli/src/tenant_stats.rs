@@ -1,7 +1,6 @@
 //! `streambus tenant stats`: what a tenant uses of its quotas.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::{QuotaUse, TenantUse};
 use streambus_operations::results;
 use streambus_operations::tenants;
@@ -9,8 +8,8 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, print, table};
 
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Show what a tenant uses of each quota, in the whole cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -32,10 +31,7 @@ impl TenantStats {
         let used = tenants::stats(&mut connect(&self.bootstrap)?, &self.id)?;
         let text = match self.format {
             Format::Text => as_text(&used),
-            Format::Json => format!(
-                "{}\n",
-                json!(results::TenantStats::of(self.id.clone(), used))
-            ),
+            Format::Json => json::line(&results::TenantStats::of(self.id.clone(), used)),
         };
         print(&text).map(drop).map_err(CliError::Output)
     }

@@ -4,10 +4,10 @@ mod keys;
 mod recover;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
-use streambus_client::blocking::{TierStatus, TierStatuses};
-use streambus_client::partition::TopicPartition;
-use streambus_operations::results::TierView;
+use serde::Serialize;
+use streambus_client::blocking::TierStatuses;
+use streambus_client::gathered::Gap;
+use streambus_operations::results::{Missing, TierView};
 use streambus_operations::tiers;
 use streambus_operations::time::duration;
 use streambus_terminal::Format;
@@ -15,7 +15,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, plain, print, table};
 
 use crate::connect::connect_to_all;
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// Tiered storage.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -70,12 +70,7 @@ impl ShowTiers {
             gaps::note_hidden_topics(&mut client);
         }
         let text = match self.format {
-            Format::Json => {
-                let mut object =
-                    json!({ "partitions": found.iter().map(to_json).collect::<Value>() });
-                gaps::add_to(&missing, &mut object);
-                format!("{object}\n")
-            }
+            Format::Json => to_json(&found, &missing),
             Format::Text if found.is_empty() && missing.is_empty() => {
                 "no topic is tiered; the topic setting remote.storage.enable=true turns that on\n"
                     .to_owned()
@@ -124,8 +119,27 @@ fn to_text(found: &TierStatuses) -> String {
     text
 }
 
-fn to_json((partition, status): (&TopicPartition, &TierStatus)) -> Value {
-    let mut object = json!(TierView::of(partition.index, status));
-    object["topic"] = (*partition.topic).into();
-    object
+#[derive(Serialize)]
+struct TiersOutput<'a> {
+    partitions: Vec<PartitionTiers<'a>>,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
+}
+
+#[derive(Serialize)]
+struct PartitionTiers<'a> {
+    topic: &'a str,
+    #[serde(flatten)]
+    tiers: TierView,
+}
+
+fn to_json(found: &TierStatuses, gaps: &[Gap]) -> String {
+    let partitions = found.iter().map(|(partition, status)| PartitionTiers {
+        topic: &partition.topic,
+        tiers: TierView::of(partition.index, status),
+    });
+    json::line(&TiersOutput {
+        partitions: partitions.collect(),
+        missing: gaps.iter().map(Missing::of).collect(),
+    })
 }

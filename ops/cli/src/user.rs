@@ -1,7 +1,6 @@
 //! `streambus user`: users with a password.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_auth::scram::ITERATIONS;
 use streambus_client::security::{Hash, Mechanism};
 use streambus_operations::preview::Preview;
@@ -14,7 +13,7 @@ use streambus_terminal::output::{plain, print, table};
 
 use crate::confirm::Consent;
 use crate::connect::connect_to_all;
-use crate::{CliError, password};
+use crate::{CliError, json, password};
 
 /// Users that log in with a password.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -197,7 +196,7 @@ impl ListUsers {
             }
             Format::Json => {
                 let objects = users.into_iter().map(User::of);
-                format!("{}\n", json!(objects.collect::<Vec<_>>()))
+                json::array(objects)
             }
         };
         print(&text).map(drop).map_err(CliError::Output)

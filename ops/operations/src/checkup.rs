@@ -117,9 +117,4 @@ impl Checkup {
             known.as_str()
         }
     }
-
-    /// The free bytes of its fullest disk.
-    pub fn free_bytes(&self) -> Option<i64> {
-        self.disks.iter().filter_map(|disk| disk.usable_bytes).min()
-    }
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use serde::Serialize;
 use streambus_client::blocking::{Client, ConfigChange, ConfigResource, CreatedTopic, NewTopic};
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
@@ -119,13 +120,14 @@ pub fn delete(client: &mut Client, names: &[&str]) -> Result<Vec<(String, Result
 }
 
 /// A topic that has fewer replicas than its replication factor, until more nodes join.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub struct Shortfall {
     /// Its name.
     pub topic: String,
     /// The fewest replicas of a partition.
     pub replicas: usize,
     /// Its replication factor.
+    #[serde(rename = "replication_factor")]
     pub wanted: usize,
 }
 

@@ -320,7 +320,7 @@ fn an_absent_node_leaves_named_gaps(bed: &Bed) {
         let line = format!("group describe {group} --format=json");
         let described: Value = refused(&admin, &line, "is not whole").parse().unwrap();
         names_it(&described);
-        assert_eq!(described["lag_sum"], 2);
+        assert_eq!(described["lag"], 2);
     });
     let verdict = refused(&admin, "node restart-safety 1", "");
     assert!(

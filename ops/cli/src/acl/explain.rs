@@ -4,17 +4,17 @@ use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_operations::acls::{Directory, Ruling, UserRights};
+use streambus_operations::results::{self, Explanation};
 use streambus_proto::acl::AclOperation;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
 
 use super::selection::{Resource, Roles, Selection, bare, operations, principal, resources};
-use super::to_json;
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Say whether a user may do something, and which rule decides. Exits with 1 if not.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -64,6 +64,16 @@ pub(super) struct Explain {
     bootstrap: String,
 }
 
+/// One question with its answer.
+#[derive(Serialize)]
+struct ExplainedRequest<'a> {
+    operation: results::AclOperation,
+    resource_type: results::ResourceType,
+    resource_name: &'a str,
+    #[serde(flatten)]
+    explanation: Explanation,
+}
+
 impl Explain {
     fn questions(&self) -> Result<Vec<(AclOperation, Resource<'_>)>, String> {
         let selection = Selection {
@@ -107,7 +117,7 @@ impl Explain {
             eprintln!("the super users can't be read, so only ACLs are explained");
         }
         let mut text = String::new();
-        let mut objects = Vec::new();
+        let mut explained = Vec::new();
         let mut allows_all = true;
         for (operation, (kind, name)) in questions {
             let ruling = rights.explain(client, operation, (kind, name))?;
@@ -128,6 +138,12 @@ impl Explain {
                 }
                 Ruling::NoAcl => "no ACL allows it".to_owned(),
             };
+            explained.push(ExplainedRequest {
+                operation: results::AclOperation(operation),
+                resource_type: results::ResourceType(kind),
+                resource_name: name,
+                explanation: Explanation::of(&rights, ruling),
+            });
             let verdict = if is_allowed { "may" } else { "may not" };
             let operation = operation.as_str();
             let kind = kind.as_str();
@@ -136,14 +152,10 @@ impl Explain {
                 "{user:?} from {} {verdict} {operation} {kind} {name:?}\n  {words}",
                 self.host
             );
-            objects.push(json!({
-                "operation": operation, "resource_type": kind, "name": name,
-                "allowed": is_allowed, "reason": ruling.as_str(), "acl": acl.as_ref().map(to_json),
-            }));
             allows_all &= is_allowed;
         }
         if self.format == Format::Json {
-            text = format!("{}\n", json!(objects));
+            text = json::line(&explained);
         }
         print(&text).map_err(CliError::Output)?;
         Ok(allows_all)

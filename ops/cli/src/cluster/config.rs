@@ -1,9 +1,9 @@
 //! Shows and changes the settings that hold for the whole cluster, or for one node.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::{ConfigChange, ConfigEntry, ConfigOperation};
 use streambus_operations::preview::Preview;
+use streambus_operations::results::Setting;
 use streambus_operations::settings::{SettingsOwner, broker_name, set_by, set_without_effect};
 use streambus_settings::layers::ConfigSource;
 use streambus_settings::table;
@@ -12,9 +12,9 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 use streambus_terminal::usage::closest;
 
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::{connect, connect_to_all, pair};
+use crate::{CliError, json};
 
 /// The settings of the running cluster.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -219,17 +219,7 @@ pub(crate) fn shown(entries: &[ConfigEntry], format: Format) -> String {
             });
             table(&["SETTING", "VALUE", "SET BY"], &rows.collect::<Vec<_>>())
         }
-        Format::Json => {
-            let rows = entries.iter().map(|entry| {
-                json!({
-                    "name": entry.name,
-                    "value": entry.value,
-                    "set_by": set_by(entry),
-                    "read_only": entry.read_only,
-                })
-            });
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
-        }
+        Format::Json => json::array(entries.iter().cloned().map(Setting::of)),
     }
 }
 

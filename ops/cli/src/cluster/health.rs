@@ -4,11 +4,11 @@ use std::thread::sleep;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_operations::acls::sees_all;
 use streambus_operations::health::{HealthReport, some_of};
-use streambus_operations::results::NodeProblem;
+use streambus_operations::results::{ClusterHealth, Missing};
 use streambus_operations::topics::Shortfall;
 use streambus_proto::acl::ResourceType;
 use streambus_terminal::Format;
@@ -17,7 +17,7 @@ use streambus_terminal::output::{count, plain, print};
 
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
-use crate::{CliError, shortfall};
+use crate::{CliError, json, shortfall};
 
 /// How often `--watch` looks.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -57,12 +57,12 @@ impl Health {
                 }
                 report => report?,
             };
+            let is_healthy = report.is_healthy();
             let text = match self.format {
                 Format::Text => to_text(&report, &shortfalls),
-                Format::Json => to_json(&report, &shortfalls),
+                Format::Json => to_json(report, &shortfalls),
             };
             let is_read = print(&text).map_err(CliError::Output)?;
-            let is_healthy = report.is_healthy();
             if !self.watch || !is_read || (self.exit_when_healthy && is_healthy) {
                 return Ok(is_healthy);
             }
@@ -149,40 +149,26 @@ fn to_text(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
     std::iter::once(summary).chain(scope).chain(lines).collect()
 }
 
-fn to_json(report: &HealthReport, shortfalls: &[Shortfall]) -> String {
-    let [problems, outliers] = [&report.problems, &report.outliers].map(|all| {
-        let listed = all.iter().cloned().map(NodeProblem::of);
-        listed.collect::<Vec<_>>()
-    });
-    let mut value = json!({
-        "healthy": report.is_healthy(),
-        "partitions": report.partitions,
-        "leaderless": report.leaderless.count(),
-        "incomplete": report.incomplete.count(),
-        "moving": report.moving.count(),
-        "nodes": report.nodes,
-        "nodes_in_service": report.nodes_in_service,
-        "nodes_down": report.nodes_down.len(),
-        "has_controller": report.silent_voters.is_none(),
-        "details": {
-            "leaderless": report.leaderless.0,
-            "incomplete": report.incomplete.0,
-            "moving": report.moving.0,
-            "nodes_down": report.nodes_down,
-            "nodes_removable": report.nodes_removable,
-            "slow_disks": report.slow_disks,
-            "full_disks": report.full_disks,
-            "problems": problems,
-        },
-    });
-    if !outliers.is_empty() {
-        value["details"]["outliers"] = json!(outliers);
-    }
+#[derive(Serialize)]
+struct HealthOutput<'a> {
+    #[serde(flatten)]
+    health: ClusterHealth,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    waiting_for_nodes: &'a [Shortfall],
+}
+
+fn to_json(report: HealthReport, shortfalls: &[Shortfall]) -> String {
+    let mut missing = Vec::new();
     if report.may_lack_topics {
-        value["missing"] = json!([{ "parts": ["topics"], "message": HIDDEN_TOPICS }]);
+        missing.push(Missing::of_hidden_topics(HIDDEN_TOPICS));
     }
-    shortfall::add_to(shortfalls, &mut value);
-    format!("{value}\n")
+    json::line(&HealthOutput {
+        health: ClusterHealth::of(report).with_nodes_in_details(),
+        missing,
+        waiting_for_nodes: shortfalls,
+    })
 }
 
 #[cfg(test)]
@@ -229,14 +215,17 @@ mod tests {
                 "  being reassigned: t (1)",
             ]
         );
-        assert!(to_json(&ill, &[]).contains(r#""incomplete":{"t":[1,2]}"#));
+        assert!(to_json(ill, &[]).contains(r#""under_replicated":{"t":[1,2]}"#));
         let well = HealthReport::of(&[topic(&partitions[..1])]);
         assert_eq!(to_text(&well, &[]).lines().count(), 1);
         assert_eq!(
-            to_json(&well, &[]),
+            to_json(well, &[]),
             concat!(
-                r#"{"details":{"full_disks":[],"incomplete":{},"leaderless":{},"moving":{},"nodes_down":[],"nodes_removable":[],"problems":[],"slow_disks":[]},"#,
-                r#""has_controller":true,"healthy":true,"incomplete":0,"leaderless":0,"moving":0,"nodes":0,"nodes_down":0,"nodes_in_service":0,"partitions":1}"#,
+                r#"{"details":{"full_disks":[],"leaderless":{},"nodes_down":[],"nodes_removable":[],"outliers":[],"#,
+                r#""problems":[],"reassigning":{},"slow_disks":[],"under_replicated":{}},"#,
+                r#""full_disks":[],"has_controller":true,"healthy":true,"leaderless":0,"nodes":0,"nodes_down":[],"#,
+                r#""nodes_in_service":0,"nodes_removable":[],"outliers":[],"partitions":1,"problems":[],"#,
+                r#""reassigning":0,"slow_disks":[],"under_replicated":0}"#,
                 "\n"
             )
         );

@@ -1,8 +1,8 @@
 //! `streambus cluster rebalance`.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
 use streambus_operations::rebalance::{PlanSummary, RebalancePlan, await_moving};
+use streambus_operations::results;
 use streambus_rules::rebalance::Load;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -40,7 +40,7 @@ impl Rebalance {
         let plan = rebalance.summary();
         let text = match self.format {
             Format::Text => to_text(&plan),
-            Format::Json => format!("{}\n", to_json(&plan, self.dry_run)),
+            Format::Json => to_json(&plan, self.dry_run),
         };
         print(&text).map_err(CliError::Output)?;
         for line in &plan.notes {
@@ -78,23 +78,13 @@ fn to_text(plan: &PlanSummary) -> String {
     planned::to_text(&plan.moves) + "\n" + &nodes
 }
 
-fn to_json(plan: &PlanSummary, is_dry_run: bool) -> Value {
-    let counts = |load: &Load| json!({ "replicas": load.replicas, "leaders": load.leaders });
-    let nodes = plan.nodes.iter().map(|(number, cores)| {
-        let [before, after] = cores.each_ref().map(|cores| {
-            let mut node = counts(&Load::of_node(cores));
-            node["cores"] = cores.iter().map(counts).collect();
-            node
-        });
-        json!({ "node": number, "before": before, "after": after })
-    });
-    let mut all = planned::to_json(&plan.moves, is_dry_run);
-    all["nodes"] = nodes.collect();
-    all
+fn to_json(plan: &PlanSummary, dry_run: bool) -> String {
+    planned::to_json(results::Rebalance::with_cores(plan, dry_run), &plan.moves)
 }
 
 #[cfg(test)]
 mod tests {
+    use serde_json::{Value, json};
     use streambus_client::partition::TopicPartition;
     use streambus_operations::PlannedReassignment;
     use streambus_proto::ids::BrokerId;
@@ -127,7 +117,8 @@ mod tests {
                     NODE  REPLICAS  LEADERS\n0     2 -> 1    2 -> 1\n1     0 -> 1    0 -> 1\n\
                     2     1 -> 1    1 -> 1\n";
         assert_eq!(to_text(&plan), text);
-        let json = to_json(&plan, true);
+        let json: Value = to_json(&plan, true).parse().unwrap();
+        assert_eq!(json["bytes_to_copy"], 2_048);
         let moved = json!({ "topic": "t", "partition": 0, "from": [0], "to": [1_000], "bytes_to_copy": 2_048, "directories": [] });
         assert_eq!(
             (&json["dry_run"], &json["moves"]),

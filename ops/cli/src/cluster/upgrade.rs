@@ -1,7 +1,6 @@
 //! Shows how far a rolling upgrade is, and ends it.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::{Client, Feature};
 use streambus_operations::nodes::Node;
 use streambus_operations::results::NodeVersions;
@@ -13,7 +12,7 @@ use streambus_terminal::output::{print, table};
 
 use super::config::print_notes;
 use crate::connect::{connect, connect_to_all};
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// The version of the cluster, during and after a rolling upgrade.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -72,7 +71,7 @@ fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
 fn show(versions: Vec<(i32, Option<Feature>)>, format: Format) -> Result<(), CliError> {
     if format == Format::Json {
         let nodes = versions.iter().map(NodeVersions::of);
-        let text = format!("{}\n", json!(nodes.collect::<Vec<_>>()));
+        let text = json::array(nodes);
         return print(&text).map(drop).map_err(CliError::Output);
     }
     let rows = versions.into_iter().map(|(node, feature)| {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::{Client, ListedGroup};
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupFilter};
@@ -15,7 +15,7 @@ use streambus_terminal::output::{plain, print, table};
 
 use crate::confirm::Consent;
 use crate::connect::{BRIEF_PATIENCE, connect};
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// Show all groups, with their lag.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -79,6 +79,17 @@ fn lags_of(
     Ok(lags.collect())
 }
 
+/// Has fewer fields than the REST API's summary, because `--no-lag` describes no group.
+#[derive(Serialize)]
+struct GroupRow<'a> {
+    id: &'a str,
+    state: &'a str,
+    protocol: &'a str,
+    protocol_type: &'a str,
+    lag: Option<u64>,
+    lag_is_partial: bool,
+}
+
 fn listed(groups: &[ListedGroup], lags: &Lags, format: Format) -> String {
     match format {
         Format::Text => {
@@ -100,19 +111,17 @@ fn listed(groups: &[ListedGroup], lags: &Lags, format: Format) -> String {
                 &rows.collect::<Vec<_>>(),
             )
         }
-        Format::Json => {
-            let rows = groups.iter().map(|group| {
-                json!({
-                    "id": group.id,
-                    "lag": lags.get(&group.id).map(|(lag, _)| lag),
-                    "lag_is_partial": lags.get(&group.id).is_some_and(|it| it.1),
-                    "state": group.state,
-                    "type": group.kind,
-                    "protocol_type": group.protocol_type,
-                })
-            });
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
-        }
+        Format::Json => json::array(groups.iter().map(|group| {
+            let (lag, is_partial) = lags.get(&group.id).copied().unzip();
+            GroupRow {
+                id: &group.id,
+                state: &group.state,
+                protocol: &group.kind,
+                protocol_type: &group.protocol_type,
+                lag,
+                lag_is_partial: is_partial == Some(true),
+            }
+        })),
     }
 }
 
@@ -196,7 +205,7 @@ mod tests {
         );
         assert_eq!(
             listed(&groups, &lags, Format::Json),
-            "[{\"id\":\"billing\",\"lag\":7,\"lag_is_partial\":true,\"protocol_type\":\"consumer\",\"state\":\"Stable\",\"type\":\"classic\"}]\n"
+            "[{\"id\":\"billing\",\"lag\":7,\"lag_is_partial\":true,\"protocol\":\"classic\",\"protocol_type\":\"consumer\",\"state\":\"Stable\"}]\n"
         );
     }
 }

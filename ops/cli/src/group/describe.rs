@@ -1,18 +1,18 @@
 //! Describes groups: their members, offsets and lag.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::GroupDescription;
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupProgress, lags, uncommitted};
-use streambus_operations::results::GroupOffset;
+use streambus_operations::results::{GroupDetails, GroupOffset};
 use streambus_proto::recovery::is_share_group;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, headline, print, table};
 
 use crate::connect::{BRIEF_PATIENCE, connect};
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// Show members, committed offsets, and lag: how many records are not consumed yet.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -119,32 +119,18 @@ fn to_text(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -
     out
 }
 
+#[derive(Serialize)]
+struct DescribedGroup {
+    #[serde(flatten)]
+    group: GroupDetails,
+    partitions: Vec<GroupOffset>,
+}
+
 fn to_json(group: &GroupDescription, progress: &[GroupProgress], gaps: &[Gap]) -> String {
-    let partitions = progress.iter().map(GroupOffset::of);
-    let members = group.members.iter().map(|member| {
-        json!({
-            "id": member.id,
-            "instance_id": member.instance_id,
-            "client_id": member.client_id,
-            "host": member.host,
-            "partitions": member.assignment.len(),
-        })
-    });
-    let lags = lags(progress);
-    let mut value = json!({
-        "id": group.id,
-        "state": group.state,
-        "type": group.kind,
-        "assignor": group.assignor,
-        "coordinator": group.coordinator.0,
-        "lag_sum": lags.map(|(sum, _)| sum),
-        "lag_max": lags.map(|(_, max)| max),
-        "uncommitted": uncommitted(progress),
-        "members": members.collect::<Vec<_>>(),
-        "partitions": partitions.collect::<Vec<_>>(),
-    });
-    gaps::add_to(gaps, &mut value);
-    format!("{value}\n")
+    json::line(&DescribedGroup {
+        group: GroupDetails::of(group, progress, gaps),
+        partitions: progress.iter().map(GroupOffset::of).collect(),
+    })
 }
 
 #[cfg(test)]
@@ -212,12 +198,9 @@ mod tests {
         let (group, progress) = group();
         let value: serde_json::Value =
             serde_json::from_str(&to_json(&group, &progress, &[])).unwrap();
-        assert_eq!(
-            (&value["lag_sum"], &value["lag_max"]),
-            (&5.into(), &5.into())
-        );
+        assert_eq!((&value["lag"], &value["lag_max"]), (&5.into(), &5.into()));
         assert_eq!(value["partitions"][1]["member"], "m-1");
         assert_eq!(value["partitions"][2]["lag"], serde_json::Value::Null);
-        assert_eq!(value["members"][0]["partitions"], 2);
+        assert_eq!(value["members"][0]["assignment"][1]["partition"], 2);
     }
 }

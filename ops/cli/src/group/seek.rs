@@ -1,7 +1,6 @@
 //! Moves a group to other offsets.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_operations::position::Position;
 use streambus_operations::preview::Preview;
 use streambus_operations::results::MovedOffset;
@@ -12,7 +11,7 @@ use streambus_terminal::output::{count, plain, print, table};
 
 use crate::confirm::Consent;
 use crate::connect::connect;
-use crate::{CliError, offsets_file};
+use crate::{CliError, json, offsets_file};
 
 /// Set the offsets from which a group without members continues, and show them before and after.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -109,7 +108,7 @@ fn shown(changes: &[OffsetChange], format: Format) -> String {
         }
         Format::Json => {
             let rows = changes.iter().map(MovedOffset::of);
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
+            json::array(rows)
         }
     }
 }

@@ -3,7 +3,6 @@
 use std::fmt::Write;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_mirror::{LinkReport, describe, list};
 use streambus_operations::time::{ago, duration};
 use streambus_terminal::Format;
@@ -11,8 +10,8 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, plain, table};
 
 use super::show;
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Show each link with its state and its lag.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -45,11 +44,6 @@ pub(super) fn or_dash(number: Option<impl ToString>) -> String {
     number.map_or_else(|| "-".to_owned(), |number| number.to_string())
 }
 
-/// The word for a state in JSON.
-fn word(state: impl serde::Serialize) -> String {
-    json!(state).as_str().unwrap_or_default().to_owned()
-}
-
 impl ListLinks {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let links = list(&mut connect(&self.bootstrap)?)?;
@@ -58,7 +52,7 @@ impl ListLinks {
             let topics = link.topics.len().to_string();
             vec![
                 link.name.clone(),
-                word(link.state),
+                json::word(link.state),
                 source,
                 topics,
                 or_dash(link.lag_records),
@@ -68,7 +62,7 @@ impl ListLinks {
         let heads = ["LINK", "STATE", "SOURCE", "TOPICS", "LAG", "SECONDS"];
         show(&match self.format {
             Format::Text => table(&heads, &links.iter().map(row).collect::<Vec<_>>()),
-            Format::Json => format!("{}\n", json!(links)),
+            Format::Json => json::line(&links),
         })
     }
 }
@@ -78,7 +72,7 @@ impl DescribeLink {
         let link = describe(&mut connect(&self.bootstrap)?, &self.name)?;
         show(&match self.format {
             Format::Text => text(&link),
-            Format::Json => format!("{}\n", json!(link)),
+            Format::Json => json::line(&link),
         })
     }
 }
@@ -94,7 +88,7 @@ fn text(link: &LinkReport) -> String {
         format!(
             "{}, {}{}: {}",
             job.kind.as_str(),
-            word(job.state),
+            json::word(job.state),
             ended.unwrap_or_default(),
             job.message
         )
@@ -102,7 +96,7 @@ fn text(link: &LinkReport) -> String {
     let unchanged = settings.all_acls.then(|| "follow unchanged".to_owned());
     let facts = [
         ("link", Some(link.name.clone())),
-        ("state", Some(word(link.state))),
+        ("state", Some(json::word(link.state))),
         ("source", Some(settings.source.clone())),
         ("security", link.security.clone()),
         ("topics", Some(settings.topics.clone())),

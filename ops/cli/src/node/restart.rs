@@ -3,15 +3,14 @@
 use std::fmt::Write;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_operations::nodes::Node;
 use streambus_operations::restart::RestartSafety;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::print;
 
-use crate::CliError;
 use crate::connect::connect_to_all;
+use crate::{CliError, json};
 
 /// Say whether a node can stop without costing the controller, a partition, or writes with
 /// acks=all. Exits with 1 if not.
@@ -39,7 +38,7 @@ impl JudgeRestart {
         let found = RestartSafety::of(&mut client, &nodes, self.node)?;
         let text = match self.format {
             Format::Text => to_text(&found),
-            Format::Json => format!("{}\n", json!(found)),
+            Format::Json => json::line(&found),
         };
         print(&text).map_err(CliError::Output)?;
         Ok(if self.caught_up {

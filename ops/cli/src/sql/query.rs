@@ -3,7 +3,6 @@
 use std::net::IpAddr;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_operations::preview::Preview;
 use streambus_streams::calls;
 use streambus_streams::calls::{NewQuery, QueryAction, QueryChange};
@@ -13,9 +12,9 @@ use streambus_terminal::output::plain;
 
 use super::worker::RunWorker;
 use super::{planned, print, read_sql, size, text, with_large_stack};
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Run SQL queries that keep reading topics and writing rows.
 #[derive(FromArgs, ArgsInfo)]
@@ -231,7 +230,7 @@ impl QueryCommand {
                 let queries = calls::list(&mut connect(bootstrap)?, *all_tenants)?;
                 print(&match format {
                     Format::Text => text::list(&queries),
-                    Format::Json => format!("{}\n", json!(queries)),
+                    Format::Json => json::line(&queries),
                 })
             }
             QueryVerb::Describe(DescribeQuery {
@@ -242,7 +241,7 @@ impl QueryCommand {
                 let query = calls::describe(&mut connect(bootstrap)?, name.clone())?;
                 print(&match format {
                     Format::Text => text::description(&query),
-                    Format::Json => format!("{}\n", json!(query)),
+                    Format::Json => json::line(&query),
                 })
             }
             QueryVerb::Pause(it) => change(&it.bootstrap, &it.name, QueryAction::Pause, "paused"),

@@ -2,13 +2,10 @@
 
 use std::fmt::Write as _;
 
-use serde_json::json;
-use streambus_streams::calls::{QueryDescription, QueryState, QuerySummary, TaskDescription};
+use streambus_streams::calls::{QueryDescription, QuerySummary, TaskDescription};
 use streambus_terminal::output::{bytes, plain, table};
 
-fn state(state: QueryState) -> String {
-    json!(state).as_str().unwrap_or_default().to_owned()
-}
+use crate::json;
 
 fn or_dash(value: Option<impl ToString>) -> String {
     value.map_or_else(|| "-".to_owned(), |value| value.to_string())
@@ -23,7 +20,7 @@ pub(super) fn list(queries: &[QuerySummary]) -> String {
     let row = |query: &QuerySummary| {
         let cells = [
             query.name.clone(),
-            state(query.state),
+            json::word(query.state),
             query.owner.clone(),
             query.sources.join(","),
             query.sink.clone(),
@@ -60,7 +57,7 @@ pub(super) fn description(query: &QueryDescription) -> String {
         }
     };
     section("query", &summary.name);
-    section("state", &state(summary.state));
+    section("state", &json::word(summary.state));
     section("why", &query.why.join("\n"));
     section("faults", &query.faults.join("\n"));
     section("owner", &summary.owner);

@@ -1,11 +1,14 @@
 //! Lists and describes topics.
 
+use std::collections::BTreeMap;
+
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::{Client, ConfigEntry, ConfigResource};
 use streambus_client::gathered::{Gap, Gathered};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{Partition, Topic};
+use streambus_operations::results::{self, Missing, broker_numbers};
 use streambus_operations::topics::Shortfall;
 use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
@@ -20,7 +23,7 @@ use streambus_terminal::output::{bytes, count, print, table};
 
 use super::hold;
 use crate::connect::{connect, connect_briefly};
-use crate::{CliError, gaps, shortfall};
+use crate::{CliError, gaps, json, shortfall};
 
 /// The protocol's number for a setting that has its default.
 const SOURCE_DEFAULT: i8 = 5;
@@ -71,6 +74,17 @@ fn replicas(topic: &Topic) -> usize {
         .unwrap_or(0)
 }
 
+/// The fields of the REST API's summary that need only the metadata.
+#[derive(Serialize)]
+struct TopicRow<'a> {
+    name: &'a str,
+    id: String,
+    internal: bool,
+    partitions: usize,
+    /// The most replicas of a partition.
+    replication_factor: usize,
+}
+
 fn listed(topics: &[Topic], format: Format) -> String {
     match format {
         Format::Text => {
@@ -87,18 +101,13 @@ fn listed(topics: &[Topic], format: Format) -> String {
                 &rows.collect::<Vec<_>>(),
             )
         }
-        Format::Json => {
-            let rows = topics.iter().map(|topic| {
-                json!({
-                    "name": &*topic.name,
-                    "id": topic.id.to_string(),
-                    "internal": topic.is_internal,
-                    "partitions": topic.partitions.len(),
-                    "replication_factor": replicas(topic),
-                })
-            });
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
-        }
+        Format::Json => json::array(topics.iter().map(|topic| TopicRow {
+            name: &topic.name,
+            id: topic.id.to_string(),
+            internal: topic.is_internal,
+            partitions: topic.partitions.len(),
+            replication_factor: replicas(topic),
+        })),
     }
 }
 
@@ -216,7 +225,10 @@ fn describe(
                 + &shortfall::to_text(&shortfalls)
                 + &notes
         }
-        Format::Json => to_json(&topic, &described, &configs, &shortfalls, &gaps),
+        Format::Json => {
+            let defaults = client.inherited_configs(name)?;
+            to_json(&topic, &described, &configs, &defaults, &shortfalls, &gaps)
+        }
     })
 }
 
@@ -372,63 +384,77 @@ fn to_text(
     sections.iter().map(text).collect()
 }
 
+#[derive(Serialize)]
+struct DescribedTopic<'a> {
+    name: &'a str,
+    id: String,
+    internal: bool,
+    partitions: Vec<DescribedPartition>,
+    settings: Vec<results::Setting>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    write_caching_note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    restore_hold_note: Option<String>,
+    #[serde(skip_serializing_if = "<[_]>::is_empty")]
+    waiting_for_nodes: &'a [Shortfall],
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    missing: Vec<Missing>,
+}
+
+#[derive(Serialize)]
+struct DescribedPartition {
+    partition: i32,
+    leader: Option<i32>,
+    leader_epoch: i32,
+    replicas: Vec<i32>,
+    in_sync: Vec<i32>,
+    start_offset: Option<i64>,
+    end_offset: Option<i64>,
+    size_bytes: Option<u64>,
+}
+
+/// `defaults` has the values that the topic would have without its own settings.
 fn to_json(
     topic: &Topic,
     partitions: &[PartitionDetails],
     configs: &[ConfigEntry],
+    defaults: &BTreeMap<String, String>,
     shortfalls: &[Shortfall],
     gaps: &[Gap],
 ) -> String {
-    let ids = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
-    let rows = partitions.iter().map(
-        |PartitionDetails {
-             partition,
-             earliest,
-             latest,
-             size_bytes,
-         }| {
-            json!({
-                "partition": partition.index,
-                "leader": partition.leader.map(|leader| leader.0),
-                "leader_epoch": partition.leader_epoch.0,
-                "replicas": ids(&partition.replicas),
-                "in_sync": ids(&partition.in_sync),
-                "start_offset": earliest,
-                "end_offset": latest,
-                "size_bytes": size_bytes,
-            })
-        },
-    );
+    let partitions = partitions.iter().map(|details| {
+        let partition = &details.partition;
+        DescribedPartition {
+            partition: partition.index,
+            leader: partition.leader.map(|leader| leader.0),
+            leader_epoch: partition.leader_epoch.0,
+            replicas: broker_numbers(&partition.replicas),
+            in_sync: broker_numbers(&partition.in_sync),
+            start_offset: details.earliest,
+            end_offset: details.latest,
+            size_bytes: details.size_bytes,
+        }
+    });
     let settings = configs.iter().map(|config| {
-        json!({
-            "name": config.name,
-            "value": config.value,
-            "is_default": config.source == SOURCE_DEFAULT,
-            "set_by": origin(config.source),
-        })
+        let mut setting = results::Setting::of(config.clone());
+        setting.default = defaults.get(&config.name).cloned();
+        setting
     });
-    let mut value = json!({
-        "name": &*topic.name,
-        "id": topic.id.to_string(),
-        "internal": topic.is_internal,
-        "partitions": rows.collect::<Vec<_>>(),
-        "settings": settings.collect::<Vec<_>>(),
-    });
-    if let Some(note) = caching_note(topic, configs) {
-        value["write_caching_note"] = note.into();
-    }
-    if let Some(note) = hold::note(&topic.name, configs) {
-        value["restore_hold_note"] = note.into();
-    }
-    shortfall::add_to(shortfalls, &mut value);
-    gaps::add_to(gaps, &mut value);
-    format!("{value}\n")
+    json::line(&DescribedTopic {
+        name: &topic.name,
+        id: topic.id.to_string(),
+        internal: topic.is_internal,
+        partitions: partitions.collect(),
+        settings: settings.collect(),
+        write_caching_note: caching_note(topic, configs),
+        restore_hold_note: hold::note(&topic.name, configs),
+        waiting_for_nodes: shortfalls,
+        missing: gaps.iter().map(Missing::of).collect(),
+    })
 }
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
-
     use streambus_proto::ids::{LeaderEpoch, TopicId};
 
     use super::*;
@@ -511,6 +537,7 @@ mod tests {
             &topic(),
             &described(),
             &[config("segment.ms", SOURCE_DEFAULT)],
+            &BTreeMap::from([("segment.ms".to_owned(), "1".to_owned())]),
             &[],
             &[],
         );
@@ -522,7 +549,7 @@ mod tests {
             Some(&serde_json::Value::Null)
         );
         assert_eq!(value["partitions"][0]["size_bytes"], 1_536);
-        assert_eq!(value["settings"][0]["is_default"], true);
-        assert_eq!(value["settings"][0]["set_by"], "default");
+        assert_eq!(value["settings"][0]["default"], "1");
+        assert_eq!(value["settings"][0]["source"], "default");
     }
 }

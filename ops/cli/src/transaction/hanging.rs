@@ -1,7 +1,6 @@
 //! Finds and aborts hanging transactions.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::OpenTransaction;
 use streambus_client::partition::TopicPartition;
 use streambus_operations::preview::Preview;
@@ -13,11 +12,11 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
 use streambus_terminal::{Format, as_called};
 
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
 use crate::time::Age;
+use crate::{CliError, json};
 
 /// Show transactions that are open in a partition but that no coordinator will end.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -91,7 +90,7 @@ fn shown(hanging: &[OpenTransaction], now_ms: i64, format: Format) -> String {
         }
         Format::Json => {
             let rows = hanging.iter().map(Hanging::of);
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
+            json::array(rows)
         }
     }
 }

@@ -1,7 +1,6 @@
 //! Lists and describes transactions, as their coordinators know them.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus_client::blocking::{ListedTransaction, TransactionDescription, TransactionFilter};
 use streambus_operations::results::{TransactionDetails, TransactionSummary};
 use streambus_operations::time::{ago, duration};
@@ -12,7 +11,7 @@ use streambus_terminal::output::{headline, print, table};
 
 use crate::connect::connect;
 use crate::time::Age;
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// Show all transactional ids with the state of their current or last transaction.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -62,7 +61,7 @@ fn to_list(transactions: &[ListedTransaction], format: Format) -> String {
         }
         Format::Json => {
             let rows = transactions.iter().map(TransactionSummary::of);
-            format!("{}\n", json!(rows.collect::<Vec<_>>()))
+            json::array(rows)
         }
     }
 }
@@ -131,7 +130,7 @@ fn to_text(described: &TransactionDescription, now_ms: i64) -> String {
 }
 
 fn to_json(described: &TransactionDescription) -> String {
-    format!("{}\n", json!(TransactionDetails::of(described)))
+    json::line(&TransactionDetails::of(described))
 }
 
 #[cfg(test)]

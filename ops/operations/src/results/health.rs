@@ -44,6 +44,21 @@ struct HealthDetails {
     leaderless: BTreeMap<String, Vec<i32>>,
     under_replicated: BTreeMap<String, Vec<i32>>,
     reassigning: BTreeMap<String, Vec<i32>>,
+    /// Only after [`ClusterHealth::with_nodes_in_details`].
+    #[serde(flatten)]
+    #[schema(ignore)]
+    nodes: Option<NodeDetails>,
+}
+
+/// A copy of the lists of nodes in [`ClusterHealth`].
+#[derive(Serialize)]
+struct NodeDetails {
+    nodes_down: Vec<i32>,
+    nodes_removable: Vec<i32>,
+    slow_disks: Vec<i32>,
+    full_disks: Vec<i32>,
+    problems: Vec<NodeProblem>,
+    outliers: Vec<NodeProblem>,
 }
 
 impl ClusterHealth {
@@ -69,7 +84,22 @@ impl ClusterHealth {
                 leaderless: report.leaderless.0,
                 under_replicated: report.incomplete.0,
                 reassigning: report.moving.0,
+                nodes: None,
             },
         }
+    }
+
+    /// Lists the nodes under `details` too, where the manual of the command line says they are.
+    #[must_use]
+    pub fn with_nodes_in_details(mut self) -> ClusterHealth {
+        self.details.nodes = Some(NodeDetails {
+            nodes_down: self.nodes_down.clone(),
+            nodes_removable: self.nodes_removable.clone(),
+            slow_disks: self.slow_disks.clone(),
+            full_disks: self.full_disks.clone(),
+            problems: self.problems.clone(),
+            outliers: self.outliers.clone(),
+        });
+        self
     }
 }

@@ -52,6 +52,14 @@ impl Missing {
         }
     }
 
+    /// For topics that the user may not describe.
+    pub fn of_hidden_topics(why: &str) -> Missing {
+        Missing {
+            parts: vec!["topics".to_owned()],
+            message: why.to_owned(),
+        }
+    }
+
     /// For nodes that have not sent their share of some figures.
     pub fn of_nodes(nodes: &[i32], figures: &str) -> Option<Missing> {
         let parts: Vec<String> = nodes.iter().map(|node| format!("node {node}")).collect();

@@ -87,13 +87,15 @@ impl NodeView {
 /// A data directory of a node.
 #[derive(Serialize, ToSchema)]
 pub struct DiskView {
-    path: String,
+    /// As the node's settings name it.
+    pub path: String,
     total_bytes: Option<i64>,
-    free_bytes: Option<i64>,
+    /// Null if the node does not know it.
+    pub free_bytes: Option<i64>,
 }
 
 /// What a node in service says about itself.
-#[derive(Serialize, ToSchema)]
+#[derive(Clone, Serialize, ToSchema)]
 pub struct NodeProblem {
     node: i32,
     /// `no_answer`, `full_disk`, `broken_link`, `storage`, `network`, `cluster`, `services` or

@@ -30,6 +30,10 @@ struct NodeLoad {
     replicas: usize,
     /// Preferred leaders.
     leaders: usize,
+    /// Only in [`Rebalance::with_cores`].
+    #[serde(skip_serializing_if = "Option::is_none")]
+    #[schema(ignore)]
+    cores: Option<Vec<NodeLoad>>,
 }
 
 impl NodeLoad {
@@ -37,6 +41,7 @@ impl NodeLoad {
         NodeLoad {
             replicas: load.replicas,
             leaders: load.leaders,
+            cores: None,
         }
     }
 }
@@ -58,6 +63,17 @@ impl Rebalance {
             nodes: nodes.collect(),
             notes: plan.notes.clone(),
         }
+    }
+
+    /// As [`Rebalance::of`], with the load of each core too.
+    pub fn with_cores(plan: &PlanSummary, dry_run: bool) -> Rebalance {
+        let loads = |cores: &[Load]| cores.iter().copied().map(NodeLoad::of).collect();
+        let mut result = Rebalance::of(plan, dry_run);
+        for (node, (_, [before, after])) in result.nodes.iter_mut().zip(&plan.nodes) {
+            node.before.cores = Some(loads(before));
+            node.after.cores = Some(loads(after));
+        }
+        result
     }
 }
 
