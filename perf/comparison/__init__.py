@@ -1,1 +1,1 @@
-"""The parts of perf/compare."""
+"""What perf/cluster, perf/groups and perf/scale share."""
