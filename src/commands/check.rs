@@ -5,10 +5,11 @@ mod production;
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus::check::{Finding, Verdict};
 use streambus::{check, config};
 use streambus_cli::connect::connect_to_all;
+use streambus_cli::json;
 use streambus_operations::readiness::ClusterReadiness;
 use streambus_settings::Config;
 use streambus_shards::disk;
@@ -40,6 +41,14 @@ pub(crate) struct Check {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
+}
+
+#[derive(Serialize)]
+struct ListedFinding<'a> {
+    name: &'a str,
+    verdict: &'a str,
+    found: &'a str,
+    remedy: Option<&'a str>,
 }
 
 pub(crate) fn run(check: &Check) -> ExitCode {
@@ -81,17 +90,12 @@ pub(crate) fn run(check: &Check) -> ExitCode {
     }
     let text = match check.format {
         Format::Text => check::to_text(&findings),
-        Format::Json => {
-            let findings = findings.iter().map(|finding| {
-                json!({
-                    "name": finding.name,
-                    "verdict": finding.verdict.as_str(),
-                    "found": finding.found,
-                    "remedy": finding.remedy,
-                })
-            });
-            format!("{}\n", json!(findings.collect::<Vec<_>>()))
-        }
+        Format::Json => json::array(findings.iter().map(|finding| ListedFinding {
+            name: finding.name,
+            verdict: finding.verdict.as_str(),
+            found: &finding.found,
+            remedy: finding.remedy,
+        })),
     };
     let code = printed(&text);
     if check::passed(&findings) {

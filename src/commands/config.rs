@@ -5,6 +5,7 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
+use serde::Serialize;
 use serde_json::{Value, json};
 use streambus::config;
 use streambus_auth::files::read_text;
@@ -129,10 +130,19 @@ pub(crate) fn for_bundle(file: Option<&str>, data_dir: Option<&str>) -> Result<V
     ))
 }
 
+#[derive(Serialize)]
+struct ListedSetting {
+    key: String,
+    value: Option<String>,
+    origin: String,
+}
+
 /// Each setting with its value and its origin.
 pub(super) fn as_json(settings: impl Iterator<Item = config::SettingView>) -> Value {
-    let settings = settings.map(
-        |shown| json!({ "key": shown.path, "value": shown.value, "origin": shown.origin.to_string() }),
-    );
-    settings.collect()
+    let settings = settings.map(|shown| ListedSetting {
+        key: shown.path,
+        value: shown.value,
+        origin: shown.origin.to_string(),
+    });
+    json!(settings.collect::<Vec<_>>())
 }

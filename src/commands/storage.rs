@@ -10,12 +10,12 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
 use streambus::config::choose_io;
 use streambus::control::log::{LogError, MetadataLog};
 use streambus::node::{
     Disks, METADATA_DIR, await_late_writes, examine_lane, mark_repaired, repair_lane,
 };
+use streambus_cli::json;
 use streambus_metadata::{Identity, Image};
 use streambus_proto::ids::TopicId;
 use streambus_proto::inserted::Inserted;
@@ -28,7 +28,7 @@ use streambus_terminal::progress::Progress;
 use streambus_terminal::usage::EXIT_USAGE;
 
 use super::settings::SettingFlags;
-use listing::Lines;
+use listing::{InspectLine, Lines};
 use report::DirectoryReport;
 
 /// The exit code if there is damage, or if its repair failed.
@@ -161,11 +161,7 @@ fn inspect(verb: &Inspect) -> Result<u8, CommandFailure> {
     if !report.is_sound() {
         said(&match verb.format {
             Format::Text => report.to_text(),
-            Format::Json => {
-                let mut last = report.to_json(None);
-                last["kind"] = json!("report");
-                format!("{last}\n")
-            }
+            Format::Json => json::line(&InspectLine::Report(report.output(None))),
         })?;
     }
     Ok(report.exit_code())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use serde::Serialize;
 use streambus_objects::{FileFacts, KeyId};
 use streambus_proto::inserted::Inserted;
 use streambus_tiers::{CLUSTERS, ListedFile};
@@ -10,7 +11,7 @@ use super::catalog;
 use crate::{BackupError, Observer, Parallelism, Repository, Stage, workers};
 
 /// The files of one topic that need one key.
-#[derive(Debug)]
+#[derive(Debug, Serialize)]
 pub struct KeyUse {
     /// The id of the key. `None` for files that are not encrypted.
     pub key: Option<String>,

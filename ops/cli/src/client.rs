@@ -1,7 +1,7 @@
 //! `streambus client`: shows the metrics that clients push, and subscribes to them.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_operations::client_metrics;
 use streambus_operations::results::{ClientReport, ClientReports, SlowPart};
 use streambus_operations::time::duration;
@@ -12,7 +12,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{plain, print, table};
 
 use crate::connect::connect;
-use crate::{CliError, gaps};
+use crate::{CliError, gaps, json};
 
 /// A larger number gets an exponent, so that one client's nonsense does not widen the table.
 const PLAIN_MAX: f64 = 1e15;
@@ -187,7 +187,7 @@ impl DescribeClient {
 /// Prints the clients, and notes on what they lack.
 fn show(all: &ClientReports, format: Format, text: impl Fn() -> String) -> Result<(), CliError> {
     let text = match format {
-        Format::Json => format!("{}\n", json!(all)),
+        Format::Json => json::line(all),
         Format::Text if all.items.is_empty() => String::new(),
         Format::Text => text(),
     };
@@ -296,6 +296,15 @@ fn details(client: &ClientReport) -> String {
     )
 }
 
+#[derive(Serialize)]
+struct ListedSubscription<'a> {
+    name: &'a str,
+    interval_ms: u64,
+    #[serde(rename = "match")]
+    selectors: Vec<&'a str>,
+    metrics: Vec<&'a str>,
+}
+
 impl ListSubscriptions {
     fn run(&self) -> Result<(), CliError> {
         let all = client_metrics::subscriptions(&mut connect(&self.bootstrap)?)?;
@@ -310,15 +319,14 @@ impl ListSubscriptions {
             )
         });
         let text = if self.format == Format::Json {
-            let items = rows.map(|(name, interval_ms, selectors, metrics)| {
-                json!({
-                    "name": name,
-                    "interval_ms": interval_ms,
-                    "match": list_items(selectors),
-                    "metrics": list_items(metrics),
-                })
-            });
-            format!("{}\n", items.collect::<Value>())
+            json::array(rows.map(
+                |(name, interval_ms, selectors, metrics)| ListedSubscription {
+                    name,
+                    interval_ms,
+                    selectors: list_items(selectors),
+                    metrics: list_items(metrics),
+                },
+            ))
         } else {
             let rows = rows.map(|(name, interval_ms, selectors, metrics)| {
                 vec![

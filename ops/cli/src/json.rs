@@ -7,6 +7,14 @@
 use serde::Serialize;
 use serde_json::json;
 
+/// The result of a change, and whether the change was only rehearsed.
+#[derive(Serialize)]
+pub(crate) struct WithDryRun<T> {
+    #[serde(flatten)]
+    pub(crate) result: T,
+    pub(crate) dry_run: bool,
+}
+
 /// Formats a result as one line. The keys of each object are sorted, so that the output does not
 /// depend on the order of a struct's fields.
 pub fn line(result: &impl Serialize) -> String {

@@ -1,12 +1,13 @@
 //! `streambus partition`: where partitions are, and who leads them.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::nodes::ids;
 use streambus_operations::reassignments::Holders;
+use streambus_operations::results::broker_numbers;
 use streambus_operations::{reassignments, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -14,9 +15,9 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
 
-use crate::CliError;
 use crate::connect::connect_to_all;
 use crate::gaps::note_hidden_topics;
+use crate::{CliError, json};
 
 /// Where partitions are, and who leads them.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -108,23 +109,31 @@ impl PartitionCommand {
     }
 }
 
+#[derive(Serialize)]
+struct ListedPartition<'a> {
+    topic: &'a str,
+    partition: i32,
+    leader: Option<i32>,
+    replicas: Vec<i32>,
+    in_sync: Vec<i32>,
+    /// The replicas that a reassignment adds.
+    moves_to: Option<Vec<i32>>,
+}
+
 /// `adding` returns the replicas that a reassignment adds to a partition.
-fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [BrokerId]>) -> Value {
-    let numbers = |ids: &[BrokerId]| ids.iter().map(|id| id.0).collect::<Vec<_>>();
+fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [BrokerId]>) -> String {
     let mut rows = Vec::new();
     for topic in topics {
-        rows.extend(topic.partitions.values().map(|partition| {
-            json!({
-                "topic": &*topic.name,
-                "partition": partition.index,
-                "leader": partition.leader.map(|leader| leader.0),
-                "replicas": numbers(&partition.replicas),
-                "in_sync": numbers(&partition.in_sync),
-                "moves_to": adding(topic, partition.index).map(numbers),
-            })
+        rows.extend(topic.partitions.values().map(|partition| ListedPartition {
+            topic: &topic.name,
+            partition: partition.index,
+            leader: partition.leader.map(|leader| leader.0),
+            replicas: broker_numbers(&partition.replicas),
+            in_sync: broker_numbers(&partition.in_sync),
+            moves_to: adding(topic, partition.index).map(broker_numbers),
         }));
     }
-    rows.into()
+    json::line(&rows)
 }
 
 impl ListPartitions {
@@ -150,7 +159,7 @@ impl ListPartitions {
             found.map(|found| &found.adding[..])
         };
         if self.format == Format::Json {
-            let text = format!("{}\n", to_json(&topics, adding));
+            let text = to_json(&topics, adding);
             return print(&text).map(drop).map_err(CliError::Output);
         }
         let mut rows = Vec::new();

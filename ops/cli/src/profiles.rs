@@ -4,7 +4,7 @@ use std::fs;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_operations::preview::Preview;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::BOOTSTRAP;
@@ -15,7 +15,7 @@ use toml::Table;
 
 use crate::confirm::Consent;
 use crate::connect::check_addresses;
-use crate::{CliError, password};
+use crate::{CliError, json, password};
 
 /// Addresses and credentials of clusters, for --profile.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -212,6 +212,32 @@ impl CreateProfile {
     }
 }
 
+#[derive(Serialize)]
+struct ListedProfile {
+    name: String,
+    current: bool,
+    bootstrap: Option<String>,
+    tls: bool,
+    mechanism: Option<&'static str>,
+    user: Option<String>,
+    /// Why its file can't be read.
+    error: Option<String>,
+}
+
+impl ListedProfile {
+    fn row(&self) -> Vec<String> {
+        let cells = [
+            self.current.then_some("*"),
+            Some(&*self.name),
+            self.bootstrap.as_deref().or(self.error.as_deref()),
+            self.tls.then_some("yes"),
+            self.mechanism,
+            self.user.as_deref(),
+        ];
+        cells.map(|cell| plain(cell.unwrap_or_default())).to_vec()
+    }
+}
+
 fn list(format: Format) -> Result<(), CliError> {
     let entries = fs::read_dir(folder()?.join("profiles"))
         .into_iter()
@@ -223,39 +249,27 @@ fn list(format: Format) -> Result<(), CliError> {
     names.extend(current.clone());
     names.sort();
     names.dedup();
-    let mut rows = Vec::new();
-    let mut objects = Vec::new();
+    let mut profiles = Vec::new();
     for name in names {
-        let is_current = current.as_ref() == Some(&name);
-        let file = ProfileFile::read(&path_of(&name)?);
-        let text = |key| file.as_ref().ok().and_then(|file| file.text(key));
-        let mechanism = file
-            .as_ref()
-            .ok()
-            .and_then(|file| Some(file.mechanism().ok()??.name()));
-        let tls = file.as_ref().is_ok_and(ProfileFile::has_tls);
-        let error = file.as_ref().err().map(ToString::to_string);
-        objects.push(json!({
-            "name": name, "current": is_current, "bootstrap": text("bootstrap"), "tls": tls,
-            "mechanism": mechanism, "user": text("user"), "error": error,
-        }));
-        let address = text("bootstrap").or(error.as_deref());
-        let cells = [
-            is_current.then_some("*"),
-            Some(&*name),
-            address,
-            tls.then_some("yes"),
-            mechanism,
-            text("user"),
-        ];
-        rows.push(cells.map(|cell| plain(cell.unwrap_or_default())).to_vec());
+        let read = ProfileFile::read(&path_of(&name)?);
+        let file = read.as_ref().ok();
+        let text = |key| file?.text(key).map(str::to_owned);
+        profiles.push(ListedProfile {
+            current: current.as_ref() == Some(&name),
+            name,
+            bootstrap: text("bootstrap"),
+            tls: file.is_some_and(ProfileFile::has_tls),
+            mechanism: file.and_then(|file| Some(file.mechanism().ok()??.name())),
+            user: text("user"),
+            error: read.as_ref().err().map(ToString::to_string),
+        });
     }
     let text = match format {
         Format::Text => table(
             &["", "PROFILE", "BOOTSTRAP", "TLS", "MECHANISM", "USER"],
-            &rows,
+            &profiles.iter().map(ListedProfile::row).collect::<Vec<_>>(),
         ),
-        Format::Json => format!("{}\n", json!(objects)),
+        Format::Json => json::line(&profiles),
     };
     print(&text).map(drop).map_err(CliError::Output)
 }

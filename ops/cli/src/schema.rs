@@ -34,13 +34,14 @@ mod subjects;
 mod transfer;
 
 use argh::{ArgsInfo, FromArgs};
+use serde::Serialize;
 use serde_json::Value;
 use streambus_schemas::subjects::escaped;
 use streambus_terminal::Format;
 use streambus_terminal::output::print;
 
-use crate::CliError;
 use crate::registry::RegistryClient;
+use crate::{CliError, json};
 
 /// The schemas of the registry.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -87,10 +88,10 @@ impl SchemaCommand {
     }
 }
 
-fn show(format: Format, text: &str, json: &Value) -> Result<(), CliError> {
+fn show(format: Format, text: &str, result: &impl Serialize) -> Result<(), CliError> {
     let shown = match format {
         Format::Text => text.to_owned(),
-        Format::Json => format!("{json}\n"),
+        Format::Json => json::line(result),
     };
     print(&shown).map(drop).map_err(CliError::Output)
 }

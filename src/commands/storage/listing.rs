@@ -3,16 +3,64 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use serde_json::{Value, json};
+use serde::Serialize;
+use streambus_cli::json;
 use streambus_proto::ids::TopicId;
 use streambus_storage::offline::LanePart;
 use streambus_terminal::Format;
 use streambus_terminal::output::print;
 
+use super::report::{DirectoryOutput, NamedPartition};
 use super::{EXIT_UNREAD, named};
 
 /// `inspect` collects its lines, and prints them when they have this size.
 const PRINT_BYTES: usize = 64 << 10;
+
+/// One line of `inspect` in JSON.
+#[derive(Serialize)]
+#[serde(tag = "kind", rename_all = "snake_case")]
+pub(super) enum InspectLine<'a> {
+    Lane {
+        path: String,
+    },
+    Manifest {
+        generation: u64,
+        wal_epoch: u64,
+        wal_position: u64,
+        tables: usize,
+        partitions: usize,
+    },
+    Table {
+        id: u64,
+        bytes: u64,
+        partitions: usize,
+    },
+    Part {
+        #[serde(flatten)]
+        partition: NamedPartition<'a>,
+        start_offset: i64,
+        end_offset: i64,
+        bytes: u64,
+    },
+    Commit {
+        id: u64,
+        wal_epoch: u64,
+        position: u64,
+        bytes: u64,
+        records: u32,
+    },
+    Record {
+        sequence: u64,
+        record: &'static str,
+        #[serde(flatten)]
+        partition: NamedPartition<'a>,
+        start_offset: Option<i64>,
+        end_offset: Option<i64>,
+        bytes: u64,
+    },
+    /// The last line, unless the directory is sound.
+    Report(DirectoryOutput<'a>),
+}
 
 /// Formats and prints the lines of `inspect`.
 pub(super) struct Lines {
@@ -26,8 +74,8 @@ impl Lines {
     pub(super) fn lane(&mut self, path: &Path) {
         let path = path.display().to_string();
         self.push(&match self.format {
-            Format::Text => path,
-            Format::Json => json!({"kind": "lane", "path": path}).to_string(),
+            Format::Text => path + "\n",
+            Format::Json => json::line(&InspectLine::Lane { path }),
         });
     }
 
@@ -37,15 +85,14 @@ impl Lines {
             return;
         }
         let line = match self.format {
-            Format::Text => self.line(seen),
-            Format::Json => self.value(seen).to_string(),
+            Format::Text => self.line(seen) + "\n",
+            Format::Json => json::line(&self.json_line(seen)),
         };
         self.push(&line);
     }
 
     fn push(&mut self, line: &str) {
         self.text += line;
-        self.text.push('\n');
         if self.text.len() >= PRINT_BYTES {
             self.flush();
         }
@@ -113,51 +160,63 @@ impl Lines {
         }
     }
 
-    fn value(&self, seen: LanePart) -> Value {
-        match seen {
+    fn json_line(&self, seen: LanePart) -> Option<InspectLine<'_>> {
+        Some(match seen {
             LanePart::Manifest {
                 generation,
-                wal_from: (epoch, byte),
+                wal_from: (wal_epoch, wal_position),
                 tables,
                 partitions,
-            } => json!({
-                "kind": "manifest", "generation": generation, "wal_epoch": epoch, "wal_position": byte,
-                "tables": tables, "partitions": partitions,
-            }),
-            LanePart::Table { id, bytes, parts } => {
-                json!({"kind": "table", "id": id, "bytes": bytes, "partitions": parts})
-            }
+            } => InspectLine::Manifest {
+                generation,
+                wal_epoch,
+                wal_position,
+                tables,
+                partitions,
+            },
+            LanePart::Table { id, bytes, parts } => InspectLine::Table {
+                id,
+                bytes,
+                partitions: parts,
+            },
             LanePart::Part {
                 key,
                 offsets: (start, end),
                 bytes,
-            } => json!({
-                "kind": "part", "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
-                "partition": key.index, "start_offset": start.0, "end_offset": end.0, "bytes": bytes,
-            }),
+            } => InspectLine::Part {
+                partition: NamedPartition::of(&self.topics, key),
+                start_offset: start.0,
+                end_offset: end.0,
+                bytes,
+            },
             LanePart::Commit {
                 id,
                 epoch,
                 position,
                 bytes,
                 records,
-            } => json!({
-                "kind": "commit", "id": id, "wal_epoch": epoch, "position": position, "bytes": bytes,
-                "records": records,
-            }),
+            } => InspectLine::Commit {
+                id,
+                wal_epoch: epoch,
+                position,
+                bytes,
+                records,
+            },
             LanePart::Record {
                 sequence,
                 kind,
                 key,
                 offsets,
                 bytes,
-            } => json!({
-                "kind": "record", "sequence": sequence, "record": kind,
-                "topic": self.topics.get(&key.topic), "topic_id": key.topic.to_string(),
-                "partition": key.index, "start_offset": offsets.map(|(start, _)| start.0),
-                "end_offset": offsets.map(|(_, end)| end.0), "bytes": bytes,
-            }),
-            LanePart::Read { .. } => Value::Null,
-        }
+            } => InspectLine::Record {
+                sequence,
+                record: kind,
+                partition: NamedPartition::of(&self.topics, key),
+                start_offset: offsets.map(|(start, _)| start.0),
+                end_offset: offsets.map(|(_, end)| end.0),
+                bytes,
+            },
+            LanePart::Read { .. } => return None,
+        })
     }
 }

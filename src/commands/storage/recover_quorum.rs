@@ -1,9 +1,10 @@
 //! `streambus storage recover-quorum`: lets a cluster go on without the voters that it has lost.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus::control::recovery::{SurveyedMember, recover, survey};
 use streambus::node::METADATA_DIR;
+use streambus_cli::json;
 use streambus_metadata::{Image, NodeId};
 use streambus_shards::run_alone;
 use streambus_terminal::Format;
@@ -33,6 +34,24 @@ pub(super) struct RecoverQuorum {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
+}
+
+#[derive(Serialize)]
+struct QuorumOutput<'a> {
+    node: u16,
+    metadata_index: u64,
+    others: Vec<OtherNode<'a>>,
+    offline_partitions: Vec<String>,
+    recovered: bool,
+}
+
+#[derive(Serialize)]
+struct OtherNode<'a> {
+    node: u16,
+    address: &'a str,
+    voter: bool,
+    /// `None` if the node does not answer.
+    metadata_index: Option<u64>,
 }
 
 impl RecoverQuorum {
@@ -71,22 +90,19 @@ impl RecoverQuorum {
         let index = image.index().0;
         let offline = offline(own, image, others);
         if self.format == Format::Json {
-            let others = others.iter().map(|one| {
-                json!({
-                    "node": one.member.node.0,
-                    "address": one.member.address,
-                    "voter": one.is_voter,
-                    "metadata_index": one.index.map(|index| index.0),
-                })
+            let others = others.iter().map(|one| OtherNode {
+                node: one.member.node.0,
+                address: &one.member.address,
+                voter: one.is_voter,
+                metadata_index: one.index.map(|index| index.0),
             });
-            let report = json!({
-                "node": node,
-                "metadata_index": index,
-                "others": others.collect::<Vec<_>>(),
-                "offline_partitions": offline,
-                "recovered": self.yes,
+            return json::line(&QuorumOutput {
+                node,
+                metadata_index: index,
+                others: others.collect(),
+                offline_partitions: offline,
+                recovered: self.yes,
             });
-            return format!("{report}\n");
         }
         let mut lines = vec![format!(
             "this is node {node}, with metadata up to index {index}"

@@ -1,8 +1,11 @@
 //! `streambus storage rejoin`: brings back the disks that a node's cluster has replaced.
 
+use std::path::PathBuf;
+
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus::node::{prepare_rejoin, undo_rejoin};
+use streambus_cli::json;
 use streambus_metadata::{Image, NodeId, Topic};
 use streambus_shards::run_alone;
 use streambus_terminal::Format;
@@ -35,6 +38,17 @@ pub(super) struct Rejoin {
     /// text or json
     #[argh(option, default = "Format::Text")]
     format: Format,
+}
+
+#[derive(Serialize)]
+struct RejoinOutput<'a> {
+    node: u16,
+    cluster_id: &'a str,
+    replicas: usize,
+    /// The partitions whose only complete replica is on this node.
+    only_here: Vec<String>,
+    /// Where the metadata were moved to. `None` without `--yes`.
+    former_metadata: Option<PathBuf>,
 }
 
 impl Rejoin {
@@ -85,16 +99,13 @@ impl Rejoin {
             Format::Text => format!(
                 "node {node} of cluster {cluster} has {replicas} replicas here\n{warning}{next}\n"
             ),
-            Format::Json => format!(
-                "{}\n",
-                json!({
-                    "node": node,
-                    "cluster_id": cluster,
-                    "replicas": replicas,
-                    "only_here": alone,
-                    "former_metadata": aside,
-                })
-            ),
+            Format::Json => json::line(&RejoinOutput {
+                node,
+                cluster_id: cluster,
+                replicas,
+                only_here: alone,
+                former_metadata: aside,
+            }),
         })?;
         Ok(if self.yes { 0 } else { EXIT_UNCHANGED })
     }

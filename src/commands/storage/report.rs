@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::ops::Range;
 use std::path::PathBuf;
 
-use serde_json::{Value, json};
-use streambus_proto::ids::{Offset, TopicId};
+use serde::Serialize;
+use streambus_cli::json;
+use streambus_proto::ids::TopicId;
 use streambus_storage::PartitionKey;
 use streambus_storage::offline::{Depth, Examination, Finding, Remedy};
 use streambus_terminal::Format;
@@ -57,7 +57,7 @@ impl DirectoryReport {
                 let text = self.to_text();
                 note.map_or(text.clone(), |note| format!("{text}{note}\n"))
             }
-            Format::Json => format!("{}\n", self.to_json(note)),
+            Format::Json => json::line(&self.output(note)),
         }
     }
 
@@ -120,16 +120,6 @@ impl DirectoryReport {
         lines.join("\n") + "\n"
     }
 
-    fn range_json(&self, key: PartitionKey, offsets: Range<Offset>) -> Value {
-        json!({
-            "topic": self.topics.get(&key.topic),
-            "topic_id": key.topic.to_string(),
-            "partition": key.index,
-            "start_offset": offsets.start.0,
-            "end_offset": offsets.end.0,
-        })
-    }
-
     fn finding_text(&self, finding: &Finding) -> String {
         let mut text = format!(
             "  {} at byte {}: {}",
@@ -150,52 +140,130 @@ impl DirectoryReport {
         text + "\n    repair: " + remedy_words(finding.remedy)
     }
 
-    pub(super) fn to_json(&self, note: Option<&str>) -> Value {
-        let lanes = self.lanes.iter().map(|lane| {
-            let findings = lane.findings.iter().map(|finding| {
-                let lost = finding
-                    .lost
-                    .iter()
-                    .map(|lost| self.range_json(lost.key, lost.start..lost.end));
-                json!({
-                    "file": finding.file.display().to_string(),
-                    "position": finding.position,
-                    "what": finding.what,
-                    "repair": remedy_words(finding.remedy),
-                    "lost": lost.collect::<Vec<_>>(),
-                })
-            });
-            let hidden = lane.hidden.iter().map(|hidden| {
-                let mut range = self.range_json(hidden.key, hidden.start..hidden.end);
-                range["producer_id"] = json!(hidden.producer_id.0);
-                range
-            });
-            let unknown = lane.unknown.iter().map(|path| path.display().to_string());
-            json!({
-                "lane": lane.dir.display().to_string(),
-                "tables": lane.totals.tables,
-                "table_bytes": lane.totals.table_bytes,
-                "commits": lane.totals.commits,
-                "records": lane.totals.records,
-                "torn_bytes": lane.totals.torn_bytes,
-                "unread": lane.is_unread(),
-                "unknown_files": unknown.collect::<Vec<_>>(),
-                "findings": findings.collect::<Vec<_>>(),
-                "hidden_transactions": hidden.collect::<Vec<_>>(),
-            })
-        });
+    pub(super) fn output<'a>(&'a self, note: Option<&'a str>) -> DirectoryOutput<'a> {
         let missing = self
             .missing
             .iter()
             .map(|(lane, _)| lane.display().to_string());
-        json!({
-            "sound": self.is_sound(),
-            "damaged": self.is_damaged(),
-            "metadata_error": self.metadata.as_ref().err().map(|fault| &fault.reason),
-            "missing_lanes": missing.collect::<Vec<_>>(),
-            "lanes": lanes.collect::<Vec<_>>(),
-            "note": note,
-        })
+        DirectoryOutput {
+            sound: self.is_sound(),
+            damaged: self.is_damaged(),
+            metadata_error: self.metadata.as_ref().err().map(|fault| &*fault.reason),
+            missing_lanes: missing.collect(),
+            lanes: self
+                .lanes
+                .iter()
+                .map(|lane| self.lane_output(lane))
+                .collect(),
+            note,
+        }
+    }
+
+    fn lane_output<'a>(&'a self, lane: &'a Examination) -> LaneOutput<'a> {
+        let findings = lane.findings.iter().map(|finding| {
+            let lost = finding.lost.iter().map(|lost| OffsetRange {
+                partition: NamedPartition::of(&self.topics, lost.key),
+                start_offset: lost.start.0,
+                end_offset: lost.end.0,
+            });
+            FindingOutput {
+                file: finding.file.display().to_string(),
+                position: finding.position,
+                what: &finding.what,
+                repair: remedy_words(finding.remedy),
+                lost: lost.collect(),
+            }
+        });
+        let hidden = lane.hidden.iter().map(|hidden| HiddenRange {
+            range: OffsetRange {
+                partition: NamedPartition::of(&self.topics, hidden.key),
+                start_offset: hidden.start.0,
+                end_offset: hidden.end.0,
+            },
+            producer_id: hidden.producer_id.0,
+        });
+        let unknown = lane.unknown.iter().map(|path| path.display().to_string());
+        LaneOutput {
+            lane: lane.dir.display().to_string(),
+            tables: lane.totals.tables,
+            table_bytes: lane.totals.table_bytes,
+            commits: lane.totals.commits,
+            records: lane.totals.records,
+            torn_bytes: lane.totals.torn_bytes,
+            unread: lane.is_unread(),
+            unknown_files: unknown.collect(),
+            findings: findings.collect(),
+            hidden_transactions: hidden.collect(),
+        }
+    }
+}
+
+/// A [`DirectoryReport`] in JSON.
+#[derive(Serialize)]
+pub(super) struct DirectoryOutput<'a> {
+    sound: bool,
+    damaged: bool,
+    metadata_error: Option<&'a str>,
+    missing_lanes: Vec<String>,
+    lanes: Vec<LaneOutput<'a>>,
+    note: Option<&'a str>,
+}
+
+#[derive(Serialize)]
+struct LaneOutput<'a> {
+    lane: String,
+    tables: u64,
+    table_bytes: u64,
+    commits: u64,
+    records: u64,
+    torn_bytes: u64,
+    unread: bool,
+    unknown_files: Vec<String>,
+    findings: Vec<FindingOutput<'a>>,
+    hidden_transactions: Vec<HiddenRange<'a>>,
+}
+
+#[derive(Serialize)]
+struct FindingOutput<'a> {
+    file: String,
+    position: u64,
+    what: &'a str,
+    repair: &'static str,
+    lost: Vec<OffsetRange<'a>>,
+}
+
+/// The records of a transaction whose outcome is lost.
+#[derive(Serialize)]
+struct HiddenRange<'a> {
+    #[serde(flatten)]
+    range: OffsetRange<'a>,
+    producer_id: i64,
+}
+
+#[derive(Serialize)]
+struct OffsetRange<'a> {
+    #[serde(flatten)]
+    partition: NamedPartition<'a>,
+    start_offset: i64,
+    /// The offset after the last record.
+    end_offset: i64,
+}
+
+#[derive(Serialize)]
+pub(super) struct NamedPartition<'a> {
+    /// `None` if the metadata can't be read, or no longer has the topic.
+    topic: Option<&'a str>,
+    topic_id: String,
+    partition: i32,
+}
+
+impl NamedPartition<'_> {
+    pub(super) fn of(topics: &BTreeMap<TopicId, String>, key: PartitionKey) -> NamedPartition<'_> {
+        NamedPartition {
+            topic: topics.get(&key.topic).map(String::as_str),
+            topic_id: key.topic.to_string(),
+            partition: key.index,
+        }
     }
 }
 

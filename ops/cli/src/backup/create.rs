@@ -1,16 +1,19 @@
 //! `streambus backup create`.
 
 use argh::{ArgsInfo, FromArgs};
+use serde::Serialize;
 use streambus_backup::{
-    BackupError, CreateRequest, CreatedBackup, Parallelism, TopicPattern, create, never_carried,
+    BackupError, CreateRequest, CreatedBackup, Parallelism, Summary, TopicPattern, create,
+    never_carried,
 };
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, count};
 
+use super::list::ListedBackup;
 use super::printer::NotePrinter;
-use super::{ProfileConnector, list, open, print};
-use crate::CliError;
+use super::{ProfileConnector, open, print};
+use crate::{CliError, json};
 
 /// Back up a running cluster. Only what the last backup in the same place lacks is copied. The
 /// files hold records and password hashes, and are not encrypted.
@@ -61,6 +64,15 @@ pub(super) struct CreateBackup {
 fn pattern(text: &str) -> Result<TopicPattern, String> {
     TopicPattern::new(text)
         .ok_or_else(|| "expected a regular expression, such as 'orders|logs-.*'".to_owned())
+}
+
+#[derive(Serialize)]
+struct CreateOutput<'a> {
+    #[serde(flatten)]
+    backup: ListedBackup<'a>,
+    warnings: Vec<String>,
+    queries: u64,
+    not_carried: Vec<String>,
 }
 
 impl CreateBackup {
@@ -114,12 +126,17 @@ impl CreateBackup {
         let summary = &created.summary;
         let warnings = printer.warnings.finish();
         if self.format == Format::Json {
-            let mut object = list::json(summary);
-            object["warnings"] = warnings.into();
-            object["omissions"] = omissions.into();
-            object["queries"] = created.queries.into();
-            object["not_carried"] = never_carried().into();
-            return print(&format!("{object}\n"));
+            // The stored summary may abridge the omissions, but this command shows all.
+            let summary = Summary {
+                omissions,
+                ..summary.clone()
+            };
+            return print(&json::line(&CreateOutput {
+                backup: ListedBackup::of(&summary),
+                warnings,
+                queries: created.queries,
+                not_carried: never_carried(),
+            }));
         }
         print(&format!(
             "created backup {}: {}, {}, {}, {}, {}; {}, of which {} are new\n",

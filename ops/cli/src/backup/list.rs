@@ -1,7 +1,9 @@
 //! `streambus backup list`.
 
+use std::collections::BTreeMap;
+
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_backup::{Repository, Summary, TopicSummary, list, list_topics};
 use streambus_telemetry::audit::rfc_3339;
 use streambus_terminal::Format;
@@ -9,7 +11,7 @@ use streambus_terminal::output::{bytes, count, plain, table};
 
 use super::printer::WarningLines;
 use super::{open, print};
-use crate::CliError;
+use crate::{CliError, json};
 
 /// List the backups at a location, the oldest first, or the topics of one.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -53,7 +55,7 @@ impl ListBackups {
         }
         let summaries = found.backups;
         print(&match self.format {
-            Format::Json => format!("{}\n", summaries.iter().map(json).collect::<Value>()),
+            Format::Json => json::array(summaries.iter().map(ListedBackup::of)),
             Format::Text => {
                 let heads = [
                     "ID", "TIME", "CLUSTER", "TOPICS", "RECORDS", "SIZE", "NEW", "HOLDS",
@@ -86,30 +88,65 @@ impl ListBackups {
                 &rows.collect::<Vec<_>>(),
             ));
         }
-        let objects = topics.iter().map(|topic| {
-            let partitions = topic.partitions.iter().enumerate().map(|(index, one)| {
-                json!({"partition": index, "log_start": one.start, "log_end": one.end})
-            });
-            json!({
-                "name": topic.name,
-                "id": topic.id,
-                "replication_factor": topic.replication_factor,
-                "settings": topic.settings,
-                "records": topic.records,
-                "bytes": topic.bytes,
-                "partitions": partitions.collect::<Value>(),
-            })
-        });
-        print(&format!("{}\n", objects.collect::<Value>()))
+        print(&json::array(topics.iter().map(SavedTopic::of)))
     }
 }
 
-/// A summary for programs.
-pub(super) fn json(summary: &Summary) -> Value {
-    let mut object = json!(summary);
-    object["partial"] = summary.is_partial().into();
-    object["time"] = rfc_3339(summary.started_ms).into();
-    object
+#[derive(Serialize)]
+pub(super) struct ListedBackup<'a> {
+    #[serde(flatten)]
+    summary: &'a Summary,
+    partial: bool,
+    /// When the backup began, as RFC 3339.
+    time: String,
+}
+
+impl ListedBackup<'_> {
+    pub(super) fn of(summary: &Summary) -> ListedBackup<'_> {
+        ListedBackup {
+            summary,
+            partial: summary.is_partial(),
+            time: rfc_3339(summary.started_ms),
+        }
+    }
+}
+
+#[derive(Serialize)]
+struct SavedTopic<'a> {
+    name: &'a str,
+    id: &'a str,
+    replication_factor: i16,
+    settings: &'a BTreeMap<String, String>,
+    records: u64,
+    bytes: u64,
+    partitions: Vec<SavedPartition>,
+}
+
+#[derive(Serialize)]
+struct SavedPartition {
+    partition: usize,
+    log_start: i64,
+    log_end: i64,
+}
+
+impl SavedTopic<'_> {
+    fn of(topic: &TopicSummary) -> SavedTopic<'_> {
+        let partitions = topic.partitions.iter().enumerate();
+        let partitions = partitions.map(|(partition, offsets)| SavedPartition {
+            partition,
+            log_start: offsets.start,
+            log_end: offsets.end,
+        });
+        SavedTopic {
+            name: &topic.name,
+            id: &topic.id,
+            replication_factor: topic.replication_factor,
+            settings: &topic.settings,
+            records: topic.records,
+            bytes: topic.bytes,
+            partitions: partitions.collect(),
+        }
+    }
 }
 
 fn row(summary: &Summary) -> Vec<String> {

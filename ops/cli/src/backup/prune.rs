@@ -10,8 +10,8 @@ use streambus_terminal::Format;
 use streambus_terminal::output::plain;
 
 use super::{open, print};
-use crate::CliError;
 use crate::confirm::Consent;
+use crate::{CliError, json};
 
 /// Remove old backups, and the files that only they need. The newest whole backup always stays.
 /// Upgrade everything that writes to the location first: a backup of release 0.2 takes no lease.
@@ -115,9 +115,10 @@ impl PruneBackups {
             );
         }
         if self.format == Format::Json {
-            let mut object = serde_json::json!(report);
-            object["dry_run"] = dry_run.into();
-            return print(&format!("{object}\n"));
+            return print(&json::line(&json::WithDryRun {
+                result: report,
+                dry_run,
+            }));
         }
         if self.reencrypt {
             let verb = if dry_run { "would give" } else { "gave" };

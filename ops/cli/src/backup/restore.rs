@@ -1,7 +1,9 @@
 //! `streambus backup restore`.
 
+use std::collections::BTreeMap;
+
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_backup::{
     BackupError, Parallelism, Part, RestoreReport, RestoreRequest, TopicState, never_carried,
     restore,
@@ -13,7 +15,7 @@ use streambus_terminal::output::{count, plain, table};
 
 use super::printer::NotePrinter;
 use super::{ProfileConnector, open, print};
-use crate::CliError;
+use crate::{CliError, json};
 
 /// Restore a backup into a running cluster, at the same offsets. Nothing that the cluster has is
 /// replaced. If it is interrupted, run it again.
@@ -146,7 +148,7 @@ impl RestoreBackup {
         let warnings = printer.warnings.finish();
         let failures = printer.failures.finish();
         print(&match self.format {
-            Format::Json => format!("{}\n", to_json(&report, &warnings, &failures)),
+            Format::Json => to_json(&report, &warnings, &failures),
             Format::Text => to_text(&report, self.dry_run),
         })?;
         if self.format == Format::Text {
@@ -204,32 +206,52 @@ fn not_carried(report: &RestoreReport) -> Vec<String> {
         .collect()
 }
 
-fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> Value {
-    let topics = report.topics.iter().map(|one| {
-        json!({
-            "name": one.name,
-            "state": words(one.state),
-            "log_ends": one.log_ends,
-            "aborted_transactions": one.aborted_transactions,
-        })
+#[derive(Serialize)]
+struct RestoreOutput<'a> {
+    id: &'a str,
+    topics: Vec<TopicOutcome<'a>>,
+    tenants: usize,
+    warnings: &'a [String],
+    failures: &'a [String],
+    not_carried: Vec<String>,
+    /// How many groups, users and so on the restore has selected from the backup.
+    selected: BTreeMap<&'static str, usize>,
+    /// How many of those it has added to the cluster.
+    #[serde(flatten)]
+    added: BTreeMap<&'static str, usize>,
+}
+
+#[derive(Serialize)]
+struct TopicOutcome<'a> {
+    name: &'a str,
+    state: &'static str,
+    log_ends: &'a [i64],
+    aborted_transactions: i64,
+}
+
+fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> String {
+    let topics = report.topics.iter().map(|topic| TopicOutcome {
+        name: &topic.name,
+        state: words(topic.state),
+        log_ends: &topic.log_ends,
+        aborted_transactions: topic.aborted_transactions,
     });
-    let mut object = json!({
-        "id": report.id,
-        "topics": topics.collect::<Value>(),
-        "tenants": report.tenants,
-        "warnings": warnings,
-        "failures": failures,
-    });
-    object["not_carried"] = not_carried(report).into();
-    object["selected"] = report
-        .selected
-        .iter()
-        .map(|(part, count)| (part.name(), *count))
-        .collect();
-    for (part, added) in &report.added {
-        object[part.name()] = (*added).into();
-    }
-    object
+    let by_name = |counts: &BTreeMap<Part, usize>| {
+        counts
+            .iter()
+            .map(|(part, count)| (part.name(), *count))
+            .collect()
+    };
+    json::line(&RestoreOutput {
+        id: &report.id,
+        topics: topics.collect(),
+        tenants: report.tenants,
+        warnings,
+        failures,
+        not_carried: not_carried(report),
+        selected: by_name(&report.selected),
+        added: by_name(&report.added),
+    })
 }
 
 fn to_text(report: &RestoreReport, dry_run: bool) -> String {

@@ -1,14 +1,14 @@
 //! `streambus backup verify`.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_backup::{Parallelism, Verdict, VerifyRequest, verify};
 use streambus_terminal::Format;
 use streambus_terminal::output::{bytes, count, plain};
 
 use super::printer::NotePrinter;
 use super::{open, print};
-use crate::CliError;
+use crate::{CliError, json};
 
 /// The most problems that are shown for one backup.
 const PROBLEMS_MAX: usize = 20;
@@ -42,6 +42,14 @@ pub(super) struct VerifyBackups {
     format: Format,
 }
 
+#[derive(Serialize)]
+struct VerifiedBackup {
+    id: String,
+    sound: bool,
+    problems: Vec<String>,
+    omissions: Vec<String>,
+}
+
 impl VerifyBackups {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let repository = open(
@@ -54,7 +62,7 @@ impl VerifyBackups {
             parallel: self.parallel,
         };
         let printer = NotePrinter::default();
-        let mut objects = Vec::new();
+        let mut verified = Vec::new();
         let mut damaged = 0;
         for verdict in verify(&repository, &request, &printer)? {
             let Verdict {
@@ -73,7 +81,12 @@ impl VerifyBackups {
             }
             damaged += u64::from(!problems.is_empty());
             if self.format == Format::Json {
-                objects.push(json!({"id": id, "sound": problems.is_empty(), "problems": problems, "omissions": omissions}));
+                verified.push(VerifiedBackup {
+                    id,
+                    sound: problems.is_empty(),
+                    problems,
+                    omissions,
+                });
                 continue;
             }
             let state = if problems.is_empty() {
@@ -89,7 +102,7 @@ impl VerifyBackups {
             print(&format!("{id}: {state}\n{}", details.concat()))?;
         }
         if self.format == Format::Json {
-            print(&format!("{}\n", Value::from(objects)))?;
+            print(&json::line(&verified))?;
         }
         if damaged > 0 {
             return Err(CliError::Refused(format!(

@@ -1,14 +1,14 @@
 //! Shows the cluster's brokers.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::ClusterDescription;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
 
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Show the cluster's id, its brokers and its controller.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -58,16 +58,33 @@ fn to_text(cluster: &ClusterDescription) -> String {
     )
 }
 
+#[derive(Serialize)]
+struct InfoOutput<'a> {
+    cluster_id: &'a str,
+    controller: Option<i32>,
+    brokers: Vec<ListedBroker<'a>>,
+}
+
+#[derive(Serialize)]
+struct ListedBroker<'a> {
+    id: i32,
+    host: &'a str,
+    port: u16,
+    rack: Option<&'a str>,
+}
+
 fn to_json(cluster: &ClusterDescription) -> String {
-    let brokers = cluster.brokers.iter().map(|broker| {
-        json!({ "id": broker.id.0, "host": broker.host, "port": broker.port, "rack": broker.rack })
+    let brokers = cluster.brokers.iter().map(|broker| ListedBroker {
+        id: broker.id.0,
+        host: &broker.host,
+        port: broker.port,
+        rack: broker.rack.as_deref(),
     });
-    let value = json!({
-        "cluster_id": cluster.id,
-        "controller": cluster.controller.map(|id| id.0),
-        "brokers": brokers.collect::<Vec<_>>(),
-    });
-    format!("{value}\n")
+    json::line(&InfoOutput {
+        cluster_id: &cluster.id,
+        controller: cluster.controller.map(|id| id.0),
+        brokers: brokers.collect(),
+    })
 }
 
 #[cfg(test)]

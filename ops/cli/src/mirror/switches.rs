@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::json;
+use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Failback, Failover, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec,
-    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, begin, describe, job_status,
-    promotion, settings_of, unfreeze,
+    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin, describe,
+    job_status, promotion, settings_of, unfreeze,
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
@@ -25,9 +25,9 @@ use super::links::{replace, source_of};
 use super::queries::pause_queries;
 use super::show::or_dash;
 use super::{done, show, tell};
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 const POLL_PAUSE: Duration = Duration::from_millis(100);
 /// The shortest time between two lines about what a job waits for.
@@ -233,6 +233,12 @@ fn succeeded(job: &JobStatus) -> Result<(), CliError> {
     }
 }
 
+#[derive(Serialize)]
+struct VerifyOutput<'a> {
+    equal: bool,
+    topics: &'a [TopicVerdict],
+}
+
 impl VerifyLink {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
@@ -262,10 +268,10 @@ impl VerifyLink {
                 &["TOPIC", "COMPARED", "SOURCE", "MIRROR", "RESULT"],
                 &rows.collect::<Vec<_>>(),
             ),
-            Format::Json => format!(
-                "{}\n",
-                json!({ "equal": job.state == JobState::Done, "topics": job.topics })
-            ),
+            Format::Json => json::line(&VerifyOutput {
+                equal: job.state == JobState::Done,
+                topics: &job.topics,
+            }),
         })?;
         job.topics.iter().for_each(|topic| tell(&topic.notes, &[]));
         succeeded(&job)
@@ -306,11 +312,10 @@ fn show_switches(report: &SwitchReport, format: Format, dry_run: bool) -> Result
     ];
     show(&match format {
         Format::Text => table(&heads, &all.iter().map(row).collect::<Vec<_>>()),
-        Format::Json => {
-            let mut object = json!(report);
-            object["dry_run"] = dry_run.into();
-            format!("{object}\n")
-        }
+        Format::Json => json::line(&json::WithDryRun {
+            result: report,
+            dry_run,
+        }),
     })
 }
 
@@ -384,6 +389,14 @@ impl FailOver {
         }
         Ok(Preview::of_failover(&all))
     }
+}
+
+#[derive(Serialize)]
+struct FailbackOutput<'a> {
+    dry_run: bool,
+    partitions: &'a [Tail],
+    notes: &'a [String],
+    not_carried: &'a [String],
 }
 
 impl FailBack {
@@ -469,10 +482,12 @@ impl FailBack {
         let heads = ["TOPIC", "PARTITION", "CUT-AT", "END", "SAVED", "FILE"];
         show(&match self.format {
             Format::Text => table(&heads, &tails.iter().map(row).collect::<Vec<_>>()),
-            Format::Json => format!(
-                "{}\n",
-                json!({ "dry_run": dry_run, "partitions": tails, "notes": notes, "not_carried": not_carried })
-            ),
+            Format::Json => json::line(&FailbackOutput {
+                dry_run,
+                partitions: tails,
+                notes,
+                not_carried,
+            }),
         })
     }
 }

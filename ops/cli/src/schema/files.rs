@@ -6,6 +6,7 @@ use std::path::Path;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
+use serde::Serialize;
 use serde_json::value::RawValue;
 use serde_json::{Value, json};
 use streambus_schemas::subjects::escaped;
@@ -153,6 +154,15 @@ schema_verb! {
     CreateSchema "create" {}
 }
 
+/// The values are as the registry has sent them. Older registries send no `guid`.
+#[derive(Serialize)]
+struct CreatedVersion<'a> {
+    subject: &'a str,
+    version: &'a Value,
+    id: &'a Value,
+    guid: &'a Value,
+}
+
 impl CreateSchema {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let body = draft(self.file.as_deref(), self.kind, &self.reference)?;
@@ -173,7 +183,12 @@ impl CreateSchema {
         show(
             self.format,
             &text,
-            &json!({"subject": self.subject, "version": version, "id": id, "guid": answer["guid"]}),
+            &CreatedVersion {
+                subject: &self.subject,
+                version,
+                id,
+                guid: &answer["guid"],
+            },
         )
     }
 }
@@ -190,6 +205,12 @@ schema_verb! {
 fn messages(answer: &Value) -> Vec<&str> {
     let all = answer["messages"].as_array().into_iter().flatten();
     all.filter_map(Value::as_str).collect()
+}
+
+#[derive(Serialize)]
+struct CheckOutput<'a> {
+    compatible: bool,
+    reasons: Vec<&'a str>,
 }
 
 impl CheckSchema {
@@ -228,7 +249,10 @@ impl CheckSchema {
         show(
             self.format,
             &text,
-            &json!({"compatible": is_compatible, "reasons": reasons}),
+            &CheckOutput {
+                compatible: is_compatible,
+                reasons,
+            },
         )?;
         Ok(is_compatible)
     }
@@ -253,6 +277,14 @@ verb! {
         #[argh(switch)]
         binary: bool,
     }
+}
+
+#[derive(Serialize)]
+struct ValidatedMessage<'a> {
+    /// The number of the message in the input, from 1.
+    message: u64,
+    valid: bool,
+    reasons: Vec<&'a str>,
 }
 
 impl ValidateMessages {
@@ -280,7 +312,11 @@ impl ValidateMessages {
             show(
                 self.format,
                 &text,
-                &json!({"message": total, "valid": is_valid, "reasons": reasons}),
+                &ValidatedMessage {
+                    message: total,
+                    valid: is_valid,
+                    reasons,
+                },
             )
         };
         if self.binary {

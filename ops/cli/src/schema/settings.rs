@@ -1,5 +1,8 @@
 //! `schema compatibility` and `schema mode`.
 
+use std::collections::BTreeMap;
+
+use serde::Serialize;
 use serde_json::json;
 use streambus_terminal::Format;
 use streambus_terminal::output::plain;
@@ -21,6 +24,15 @@ struct SettingEdit<'a> {
     set: Option<&'a str>,
     unset: bool,
     query: &'static str,
+}
+
+#[derive(Serialize)]
+struct EffectiveSetting<'a> {
+    subject: Option<&'a str>,
+    /// Has one key: `compatibility` or `mode`.
+    #[serde(flatten)]
+    value: BTreeMap<&'static str, &'a str>,
+    inherited: bool,
 }
 
 impl InheritedSetting {
@@ -52,8 +64,12 @@ impl InheritedSetting {
         let answer = own.map_or_else(inherited, Ok)?;
         let value = text_of(&answer, read);
         let note = if is_inherited { " (inherited)" } else { "" };
-        let object = json!({"subject": edit.subject, written: value, "inherited": is_inherited});
-        show(format, &format!("{}{note}\n", plain(value)), &object)
+        let effective = EffectiveSetting {
+            subject: edit.subject,
+            value: BTreeMap::from([(written, value)]),
+            inherited: is_inherited,
+        };
+        show(format, &format!("{}{note}\n", plain(value)), &effective)
     }
 }
 

@@ -1,6 +1,7 @@
 //! `schema list`, `get` and `delete`.
 
-use serde_json::{Value, json};
+use serde::Serialize;
+use serde_json::Value;
 use streambus_operations::preview::Preview;
 use streambus_schemas::SchemaId;
 use streambus_schemas::subjects::escaped;
@@ -29,6 +30,16 @@ verb! {
     }
 }
 
+#[derive(Serialize)]
+struct ListedVersion {
+    subject: String,
+    version: Value,
+    id: Value,
+    #[serde(rename = "type")]
+    kind: String,
+    deleted: bool,
+}
+
 impl ListSchemas {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let subject = self
@@ -42,7 +53,7 @@ impl ListSchemas {
             subject.is_none()
         );
         let mut rows = Vec::new();
-        let mut objects = Vec::new();
+        let mut versions = Vec::new();
         each_version(&mut self.client()?, &query, |one| {
             let name = text_of(&one, "subject");
             let is_deleted = one["deleted"] == true;
@@ -57,9 +68,13 @@ impl ListSchemas {
                     state,
                 ];
                 rows.push(cells.map(plain).to_vec());
-                objects.push(json!({
-                    "subject": name, "version": one["version"], "id": one["id"], "type": kind, "deleted": is_deleted,
-                }));
+                versions.push(ListedVersion {
+                    subject: name.to_owned(),
+                    version: one["version"].clone(),
+                    id: one["id"].clone(),
+                    kind: kind.to_owned(),
+                    deleted: is_deleted,
+                });
             }
             Ok(())
         })?;
@@ -71,7 +86,7 @@ impl ListSchemas {
         }
         let heads = ["SUBJECT", "VERSION", "ID", "TYPE", "STATE"];
         let heads = &heads[..heads.len() - usize::from(!self.deleted)];
-        show(self.format, &table(heads, &rows), &objects.into())
+        show(self.format, &table(heads, &rows), &versions)
     }
 }
 
@@ -145,6 +160,14 @@ verb! {
     }
 }
 
+#[derive(Serialize)]
+struct DeletedVersions<'a> {
+    subject: &'a str,
+    /// An array of their numbers.
+    versions: Value,
+    permanent: bool,
+}
+
 impl DeleteSchema {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut path = subject_path(&self.subject);
@@ -179,7 +202,11 @@ impl DeleteSchema {
         show(
             self.format,
             "",
-            &json!({"subject": self.subject, "versions": versions, "permanent": self.permanent}),
+            &DeletedVersions {
+                subject: &self.subject,
+                versions,
+                permanent: self.permanent,
+            },
         )
     }
 

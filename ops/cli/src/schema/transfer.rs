@@ -5,6 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::Serialize;
 use serde_json::{Value, json};
 use streambus_proto::inserted::Inserted;
 use streambus_schemas::subjects::{context_of, escaped, references};
@@ -13,8 +14,8 @@ use streambus_terminal::output::{count, plain};
 
 use super::files::{MANY_BYTES_MAX, read_text, unreadable};
 use super::{each_version, scope_path, show, subject_path, text_of};
-use crate::CliError;
 use crate::registry::RegistryClient;
+use crate::{CliError, json};
 
 verb! {
     /// Print all versions with their ids, settings and modes. Each format gives JSON lines.
@@ -25,12 +26,24 @@ verb! {
     }
 }
 
+#[derive(Serialize)]
+struct ExportedConfig<'a> {
+    /// `None` for the whole registry.
+    subject: Option<&'a str>,
+    config: Value,
+}
+
+#[derive(Serialize)]
+struct ExportedMode<'a> {
+    subject: Option<&'a str>,
+    mode: &'a Value,
+}
+
 impl ExportSchemas {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = self.client()?;
         let mut scopes = BTreeSet::new();
         let mut total = 0;
-        let line = |object: &Value| show(self.format, &format!("{object}\n"), object);
         let prefix = escaped(self.prefix.as_deref().unwrap_or(":*:"));
         each_version(
             &mut client,
@@ -42,24 +55,31 @@ impl ExportSchemas {
                     scopes.insert(context_of(subject).to_owned());
                 }
                 total += 1;
-                line(&version)
+                self.print(&version)
             },
         )?;
         scopes.extend(self.prefix.is_none().then(String::new));
         for scope in &scopes {
             let subject = Some(&**scope).filter(|scope| !scope.is_empty());
             if let Some(config) = client.find("GET", &scope_path("config", subject), None)? {
-                line(&json!({"subject": subject, "config": config}))?;
+                self.print(&ExportedConfig { subject, config })?;
             }
             // The whole registry is often read-only just for the export.
             if subject.is_some()
                 && let Some(answer) = client.find("GET", &scope_path("mode", subject), None)?
             {
-                line(&json!({"subject": subject, "mode": answer["mode"]}))?;
+                self.print(&ExportedMode {
+                    subject,
+                    mode: &answer["mode"],
+                })?;
             }
         }
         eprintln!("exported {}", count(total, "version"));
         Ok(())
+    }
+
+    fn print(&self, line: &impl Serialize) -> Result<(), CliError> {
+        show(self.format, &json::line(line), line)
     }
 }
 
@@ -204,6 +224,12 @@ fn settle_mode(
     }
 }
 
+#[derive(Serialize)]
+struct ImportCounts {
+    versions: u64,
+    subjects: u64,
+}
+
 impl ImportSchemas {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let file = self.file.as_deref();
@@ -245,11 +271,7 @@ impl ImportSchemas {
                 count(subjects, "subject")
             );
         }
-        show(
-            self.format,
-            "",
-            &json!({"versions": versions, "subjects": subjects}),
-        )
+        show(self.format, "", &ImportCounts { versions, subjects })
     }
 }
 

@@ -5,6 +5,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
+use serde::Serialize;
 use streambus_sql::split_statements;
 use streambus_streams::select::{Extent, Select};
 use streambus_terminal::bootstrap::local_broker;
@@ -16,8 +17,8 @@ use super::prompt::{Keystrokes, Prompt};
 use super::query::is_end;
 use super::rows::RowTable;
 use super::{planned, print, read_sql, size, with_large_stack};
-use crate::CliError;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// After this time without a row, a person who follows a query learns why.
 const EXPLAIN_AFTER: Duration = Duration::from_secs(5);
@@ -57,6 +58,11 @@ pub struct SqlCommand {
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
+}
+
+#[derive(Serialize)]
+struct ExplainedPlan {
+    plan: Vec<String>,
 }
 
 impl SqlCommand {
@@ -155,7 +161,7 @@ impl SqlCommand {
             let lines: Vec<String> = plan.describe().iter().map(|line| plain(line)).collect();
             return print(&match self.format {
                 Format::Text => lines.join("\n") + "\n",
-                Format::Json => format!("{}\n", serde_json::json!({ "plan": lines })),
+                Format::Json => json::line(&ExplainedPlan { plan: lines }),
             });
         }
         let extent = match (follows, self.from) {

@@ -1,15 +1,15 @@
 //! `streambus tier keys`.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_backup::{KeyUse, Parallelism, key_uses};
 use streambus_telemetry::audit::rfc_3339;
 use streambus_terminal::Format;
 use streambus_terminal::output::{bytes, plain, print, table};
 
-use crate::CliError;
 use crate::backup::printer::NotePrinter;
 use crate::backup::{open, parallelism};
+use crate::{CliError, json};
 
 /// Show which keys the files of a store need. It reads the start of each file, and needs no
 /// cluster.
@@ -34,16 +34,18 @@ pub(super) struct ShowKeys {
     format: Format,
 }
 
+#[derive(Serialize)]
+struct KeysOutput<'a> {
+    keys: &'a [KeyUse],
+}
+
 impl ShowKeys {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let key_file = self.key_file.as_deref();
         let store = open(&self.from, self.instance_credentials, key_file)?;
         let uses = key_uses(&store, self.parallel, &NotePrinter::default())?;
         let text = match self.format {
-            Format::Json => {
-                let uses: Value = uses.iter().map(to_json).collect();
-                format!("{}\n", json!({ "keys": uses }))
-            }
+            Format::Json => json::line(&KeysOutput { keys: &uses }),
             Format::Text => {
                 let heads = [
                     "KEY",
@@ -58,17 +60,6 @@ impl ShowKeys {
         };
         print(&text).map(drop).map_err(CliError::Output)
     }
-}
-
-fn to_json(one: &KeyUse) -> Value {
-    json!({
-        "key": one.key,
-        "place": one.place,
-        "topic": one.topic,
-        "files": one.files,
-        "bytes": one.bytes,
-        "written_ms": one.written_ms,
-    })
 }
 
 fn to_row(one: &KeyUse) -> Vec<String> {

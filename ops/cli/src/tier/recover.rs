@@ -1,7 +1,7 @@
 //! `streambus tier recover`.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_backup::{
     BackupError, Parallelism, RecoverRequest, RecoveredPartition, RecoveredTopic, RecoveryState,
     recover,
@@ -10,10 +10,10 @@ use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{bytes, plain, print, table};
 
-use crate::CliError;
 use crate::backup::printer::NotePrinter;
 use crate::backup::restore::setting;
 use crate::backup::{ProfileConnector, open, parallelism};
+use crate::{CliError, json};
 
 /// Copy tiered topics from the store of another cluster into this one, at the same offsets. That
 /// store is only read. If it is interrupted, run it again.
@@ -90,12 +90,11 @@ impl RecoverTopics {
         .map_err(with_advice)?;
         let warnings = printer.warnings.finish();
         let text = match self.format {
-            Format::Json => {
-                let topics: Value = report.topics.iter().map(to_json).collect();
-                let object =
-                    json!({ "cluster": report.cluster, "topics": topics, "warnings": warnings });
-                format!("{object}\n")
-            }
+            Format::Json => json::line(&RecoverOutput {
+                cluster: &report.cluster,
+                topics: report.topics.iter().map(TopicRecovery::of).collect(),
+                warnings,
+            }),
             Format::Text => to_text(&report.topics),
         };
         print(&text).map_err(CliError::Output)?;
@@ -130,26 +129,66 @@ fn words(state: RecoveryState) -> &'static str {
     }
 }
 
-fn to_json(topic: &RecoveredTopic) -> Value {
-    let partition = |one: &RecoveredPartition| {
-        let aborted = one.aborted.iter();
-        let aborted =
-            aborted.map(|(id, first)| json!({ "producer_id": id.0, "first_offset": first.0 }));
-        json!({
-            "partition": one.index,
-            "start": one.offsets.start.0,
-            "end": one.offsets.end.0,
-            "bytes": one.bytes,
-            "open_from": one.open_from.map(|first| first.0),
-            "aborted_count": one.aborted_count,
-            "aborted": aborted.collect::<Value>(),
-        })
-    };
-    json!({
-        "name": topic.name,
-        "state": words(topic.state),
-        "partitions": topic.partitions.iter().map(partition).collect::<Value>(),
-    })
+#[derive(Serialize)]
+struct RecoverOutput<'a> {
+    cluster: &'a str,
+    topics: Vec<TopicRecovery<'a>>,
+    warnings: Vec<String>,
+}
+
+#[derive(Serialize)]
+struct TopicRecovery<'a> {
+    name: &'a str,
+    state: &'static str,
+    partitions: Vec<PartitionRecovery>,
+}
+
+#[derive(Serialize)]
+struct PartitionRecovery {
+    partition: i32,
+    start: i64,
+    end: i64,
+    bytes: u64,
+    open_from: Option<i64>,
+    aborted_count: i32,
+    aborted: Vec<AbortedTransaction>,
+}
+
+#[derive(Serialize)]
+struct AbortedTransaction {
+    producer_id: i64,
+    first_offset: i64,
+}
+
+impl TopicRecovery<'_> {
+    fn of(topic: &RecoveredTopic) -> TopicRecovery<'_> {
+        TopicRecovery {
+            name: &topic.name,
+            state: words(topic.state),
+            partitions: topic.partitions.iter().map(PartitionRecovery::of).collect(),
+        }
+    }
+}
+
+impl PartitionRecovery {
+    fn of(partition: &RecoveredPartition) -> PartitionRecovery {
+        let aborted = partition
+            .aborted
+            .iter()
+            .map(|(producer, first)| AbortedTransaction {
+                producer_id: producer.0,
+                first_offset: first.0,
+            });
+        PartitionRecovery {
+            partition: partition.index,
+            start: partition.offsets.start.0,
+            end: partition.offsets.end.0,
+            bytes: partition.bytes,
+            open_from: partition.open_from.map(|first| first.0),
+            aborted_count: partition.aborted_count,
+            aborted: aborted.collect(),
+        }
+    }
 }
 
 fn to_text(topics: &[RecoveredTopic]) -> String {

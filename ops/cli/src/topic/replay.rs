@@ -13,7 +13,7 @@ mod targets;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_client::blocking::{Client, LogRanges};
 use streambus_client::router::Topic;
 use streambus_operations::position::Position;
@@ -29,10 +29,10 @@ use streambus_terminal::{Format, interrupt, profile};
 use super::delivery::Delivery;
 use super::produce::TIMEOUT_SECONDS;
 use super::span::offsets_at;
-use crate::CliError;
 use crate::connect::{connect, connect_other};
 use crate::registry::RegistryClient;
 use crate::time::{Age, seconds};
+use crate::{CliError, json};
 use player::{Player, ReplayOutcome};
 use preview::Preview;
 use resume::{FormerEnds, WrittenPart};
@@ -127,6 +127,24 @@ enum ReplayTimestamps {
     Keep,
 }
 
+/// A dry run and a replay at full speed have no lateness.
+#[derive(Default, Serialize)]
+struct ReplayOutput {
+    records: u64,
+    seconds: f64,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    sent_late_ms: Option<Percentiles>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    stored_late_ms: Option<Percentiles>,
+}
+
+#[derive(Clone, Copy, Serialize)]
+struct Percentiles {
+    p50: f64,
+    p99: f64,
+    max: f64,
+}
+
 /// `max` is infinite.
 fn speed(text: &str) -> Result<f64, String> {
     if text == "max" {
@@ -197,7 +215,12 @@ impl Replay {
         }
         if self.dry_run {
             let seconds = Duration::from_nanos(preview.length_ns).as_secs_f64();
-            return self.print(&json!({"records": preview.records, "seconds": seconds}), "");
+            let planned = ReplayOutput {
+                records: preview.records,
+                seconds,
+                ..ReplayOutput::default()
+            };
+            return self.print(&planned, "");
         }
         let stop = interrupt::stop_flag().map_err(CliError::Signals)?;
         let progress = Progress::start("replaying".to_owned(), Some(preview.records));
@@ -320,19 +343,27 @@ impl Replay {
     fn report(&self, outcome: &ReplayOutcome, previewed: u64) -> Result<(), CliError> {
         let records = outcome.records;
         let seconds = outcome.elapsed.as_secs_f64();
-        let mut object = json!({"records": records, "seconds": seconds});
+        let is_paced = self.speed.is_finite();
+        let [sent_late_ms, stored_late_ms] = [&outcome.sent, &outcome.stored].map(|lateness| {
+            let [p50, p99, max] = lateness.percentiles_ms().filter(|_| is_paced)?;
+            Some(Percentiles { p50, p99, max })
+        });
         let replayed = count(records, "record");
         let mut lines = vec![format!("{replayed} replayed in {seconds:.1} s\n")];
-        let is_paced = self.speed.is_finite();
-        for (verb, lateness) in [("sent", &outcome.sent), ("stored", &outcome.stored)] {
-            if let Some([p50, p99, max]) = lateness.percentiles_ms().filter(|_| is_paced) {
-                object[format!("{verb}_late_ms")] = json!({"p50": p50, "p99": p99, "max": max});
+        for (verb, late_ms) in [("sent", sent_late_ms), ("stored", stored_late_ms)] {
+            if let Some(Percentiles { p50, p99, max }) = late_ms {
                 lines.push(format!(
                     "{verb} late by {p50:.2} ms at p50, {p99:.2} ms at p99, {max:.2} ms at most\n"
                 ));
             }
         }
-        self.print(&object, &lines.concat())?;
+        let output = ReplayOutput {
+            records,
+            seconds,
+            sent_late_ms,
+            stored_late_ms,
+        };
+        self.print(&output, &lines.concat())?;
         if outcome.problems.is_empty() {
             if records < previewed {
                 let fewer = count(previewed - records, "record");
@@ -346,9 +377,9 @@ impl Replay {
         ))))
     }
 
-    fn print(&self, object: &Value, text: &str) -> Result<(), CliError> {
+    fn print(&self, output: &ReplayOutput, text: &str) -> Result<(), CliError> {
         let printed = match self.format {
-            Format::Json => print(&format!("{object}\n")),
+            Format::Json => print(&json::line(output)),
             Format::Text => print(text),
         };
         printed.map(drop).map_err(CliError::Output)

@@ -1,7 +1,7 @@
 //! Deletes the oldest records of a topic.
 
 use argh::{ArgsInfo, FromArgs};
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_client::blocking::Offsets;
 use streambus_operations::partitions;
 use streambus_operations::position::Position;
@@ -13,9 +13,9 @@ use streambus_terminal::output::{print, table};
 
 use super::admin::check_may_delete;
 use super::span::{chosen_partitions, offsets_at};
-use crate::CliError;
 use crate::confirm::Consent;
 use crate::connect::connect;
+use crate::{CliError, json};
 
 /// Delete the records before a position. Later records keep their offsets.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -45,6 +45,13 @@ pub(super) struct Trim {
     bootstrap: String,
 }
 
+#[derive(Serialize)]
+struct TrimmedPartition {
+    partition: i32,
+    old_start: i64,
+    new_start: i64,
+}
+
 impl Trim {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
@@ -71,7 +78,11 @@ impl Trim {
             } else {
                 *start
             };
-            rows.push([one.index.into(), old[one].0, start.0]);
+            rows.push(TrimmedPartition {
+                partition: one.index,
+                old_start: old[one].0,
+                new_start: start.0,
+            });
             Ok(())
         });
         // After a failure, these are the partitions that were trimmed.
@@ -81,21 +92,22 @@ impl Trim {
         trimmed
     }
 
-    fn shown(&self, rows: &[[i64; 3]]) -> String {
+    fn shown(&self, rows: &[TrimmedPartition]) -> String {
         match self.format {
             Format::Text => {
-                let cells = rows
-                    .iter()
-                    .map(|row| row.iter().map(i64::to_string).collect());
+                let cells = rows.iter().map(|row| {
+                    vec![
+                        row.partition.to_string(),
+                        row.old_start.to_string(),
+                        row.new_start.to_string(),
+                    ]
+                });
                 table(
                     &["PARTITION", "OLD-START", "NEW-START"],
                     &cells.collect::<Vec<Vec<String>>>(),
                 )
             }
-            Format::Json => {
-                let object = |[at, old, new]: [i64; 3]| json!({ "partition": at, "old_start": old, "new_start": new });
-                format!("{}\n", rows.iter().copied().map(object).collect::<Value>())
-            }
+            Format::Json => json::array(rows),
         }
     }
 }
