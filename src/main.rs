@@ -110,6 +110,11 @@ struct Version {
     format: Format,
 }
 
+#[derive(serde::Serialize)]
+struct VersionOutput {
+    version: &'static str,
+}
+
 fn main() -> ExitCode {
     let mut arguments: Vec<_> = std::env::args_os().skip(1).collect();
     if let [first, second] = arguments.as_slice()
@@ -199,7 +204,7 @@ fn run(command: Command) -> ExitCode {
         Command::Completion(completion) => printed(&completion.text::<Arguments>()),
         Command::Version(Version { format }) => printed(&match format {
             Format::Text => format!("streambus {VERSION}\n"),
-            Format::Json => format!("{}\n", serde_json::json!({ "version": VERSION })),
+            Format::Json => streambus_cli::json::line(&VersionOutput { version: VERSION }),
         }),
     }
 }

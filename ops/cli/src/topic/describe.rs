@@ -23,7 +23,7 @@ use streambus_terminal::output::{bytes, count, print, table};
 
 use super::hold;
 use crate::connect::{connect, connect_briefly};
-use crate::{CliError, gaps, json, shortfall};
+use crate::{CliError, json, shortfall};
 
 /// The protocol's number for a setting that has its default.
 const SOURCE_DEFAULT: i8 = 5;
