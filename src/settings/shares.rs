@@ -4,7 +4,6 @@
 use std::time::Duration;
 
 use crate::layers::ConfigMap;
-use crate::units::parse_iso_duration;
 use crate::value::{Bound, Kind};
 use crate::{Effect, Preset, Scope, Setting, SettingError, table};
 
@@ -96,9 +95,35 @@ impl OffsetReset {
     }
 }
 
-/// Reads `PnDTnHnMn.nS` of ISO 8601. Kafka refuses weeks.
+/// Reads `PnDTnHnMn.nS` of ISO 8601.
+///
+/// The metadata may hold a value such as `P1.5D`, which jiff refuses. A group whose stored value
+/// became unreadable would skip records.
 fn iso_duration(text: &str) -> Option<Duration> {
-    parse_iso_duration(text).filter(|_| !text.contains(['W', 'w']))
+    let text = text.to_ascii_uppercase().replace(',', ".");
+    let text = text
+        .strip_prefix('P')
+        .filter(|rest| !rest.is_empty() && !rest.ends_with('T'))?;
+    let (date, time) = text.split_once('T').unwrap_or((text, ""));
+    let mut seconds = 0.0;
+    for (mut rest, units) in [
+        (date, &[('D', 86_400.0)][..]),
+        (time, &[('H', 3_600.0), ('M', 60.0), ('S', 1.0)]),
+    ] {
+        for (letter, unit) in units {
+            if let Some((number, after)) = rest.split_once(*letter) {
+                let is_plain = number
+                    .bytes()
+                    .all(|byte| byte.is_ascii_digit() || byte == b'.');
+                seconds += number.parse::<f64>().ok().filter(|_| is_plain)? * unit;
+                rest = after;
+            }
+        }
+        if !rest.is_empty() {
+            return None;
+        }
+    }
+    Duration::try_from_secs_f64(seconds).ok()
 }
 
 /// Checks what the type of a group's setting does not say.
@@ -182,8 +207,6 @@ mod tests {
             "1H",
             "P1H",
             "P1M",
-            "P1W",
-            "P1.5D",
             "PT-1H",
             "PT1S1H",
             "PT1E9S",

@@ -139,7 +139,7 @@ pub fn parse_duration(text: &str) -> Option<Duration> {
 
 /// Parses a duration of ISO 8601 without a sign. Months and years have no fixed length, and are
 /// refused.
-pub(crate) fn parse_iso_duration(text: &str) -> Option<Duration> {
+fn parse_iso_duration(text: &str) -> Option<Duration> {
     if text.starts_with(['+', '-']) {
         return None;
     }
