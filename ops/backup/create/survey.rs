@@ -460,12 +460,7 @@ fn saved_topics(
     let wanted = client.wanted_replicas(&names)?;
     let saved = topics.iter().map(|topic| {
         let described = &described[&*topic.name];
-        // The least, because a reassignment adds replicas for a while.
-        let present = topic
-            .partitions
-            .values()
-            .map(|one| one.replicas.len())
-            .min();
+        let present = topic.replication_factor();
         let factor = wanted.get(&*topic.name).copied().or(present).unwrap_or(1);
         let mut settings = settings::own(described);
         let mut inherited = settings::inherited(described);

@@ -106,11 +106,7 @@ impl RestartSafety {
                 });
         let minimums = topics.iter().filter_map(|topic| {
             let set = sets.get(&*topic.name)?;
-            let replicas = topic
-                .partitions
-                .values()
-                .map(|one| one.replicas.len())
-                .min();
+            let replicas = topic.replication_factor();
             let is_majority = set
                 .value(COMMIT_QUORUM)
                 .map_or(topic.is_internal && is_internal_majority, |own| {

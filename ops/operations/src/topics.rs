@@ -138,11 +138,7 @@ impl Shortfall {
         let wanted = client.wanted_replicas(&names)?;
         let short = topics.iter().filter_map(|topic| {
             let wanted = *wanted.get(&*topic.name)?;
-            let replicas = topic
-                .partitions
-                .values()
-                .map(|one| one.replicas.len())
-                .min()?;
+            let replicas = topic.replication_factor()?;
             (replicas < wanted).then(|| Shortfall {
                 topic: topic.name.to_string(),
                 replicas,

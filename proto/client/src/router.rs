@@ -60,6 +60,15 @@ pub struct Topic {
     pub partitions: BTreeMap<i32, Partition>,
 }
 
+impl Topic {
+    /// The fewest replicas of any partition, because a reassignment adds replicas for a while.
+    /// `None` if the topic has no partitions, as while it is being created.
+    pub fn replication_factor(&self) -> Option<usize> {
+        let partitions = self.partitions.values();
+        partitions.map(|partition| partition.replicas.len()).min()
+    }
+}
+
 /// An answer to a Metadata request.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct ClusterView {
@@ -365,6 +374,19 @@ mod tests {
             topics: vec![topic],
             ..ClusterView::default()
         }
+    }
+
+    #[test]
+    fn a_reassignment_does_not_raise_the_replication_factor() {
+        let mut topic = view(1, 0).topics.remove(0);
+        let template = topic.partitions.remove(&0).unwrap();
+        assert_eq!(topic.replication_factor(), None);
+        for (index, count) in [(0, 4), (1, 3)] {
+            let mut partition = template.clone();
+            partition.replicas = (0..count).map(BrokerId).collect();
+            topic.partitions.insert(index, partition);
+        }
+        assert_eq!(topic.replication_factor(), Some(3));
     }
 
     #[test]

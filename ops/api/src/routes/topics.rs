@@ -72,8 +72,7 @@ fn sizes_of(client: &mut Client, topics: &[&Topic]) -> Result<(Sizes, Vec<Gap>),
 }
 
 fn factor(topic: &Topic) -> usize {
-    let replicas = topic.partitions.values().map(|one| one.replicas.len());
-    replicas.min().unwrap_or(0)
+    topic.replication_factor().unwrap_or(0)
 }
 
 type Loads = BTreeMap<String, TopicFigures>;

@@ -66,12 +66,7 @@ impl ListTopics {
 }
 
 fn replicas(topic: &Topic) -> usize {
-    topic
-        .partitions
-        .values()
-        .map(|partition| partition.replicas.len())
-        .max()
-        .unwrap_or(0)
+    topic.replication_factor().unwrap_or(0)
 }
 
 /// The fields of the REST API's summary that need only the metadata.
