@@ -104,7 +104,8 @@ async fn open_and_serve(
     if is_first_core {
         let link = control.as_ref().and_then(Control::link);
         spawn(stop_when_asked(Rc::clone(&shard), link)).detach();
-        let shortfalls = upkeep::keep_logging_shortfalls(Rc::clone(&shard));
+        let shortfalls =
+            upkeep::keep_logging_shortfalls(Rc::clone(&shard.image), Rc::clone(&shard.lifecycle));
         spawn_in(Queue::Background, shortfalls).detach();
     }
     let other_nodes = meet_other_nodes(&start, &shard, &broker).await;
@@ -172,7 +173,7 @@ fn offer_services(start: &Start, broker: &Broker) {
 
 /// Starts the tasks that a core runs before it has clients.
 fn start_upkeep(start: &Arc<Start>, shard: &Rc<Shard>) {
-    shard.space.look(shard.metrics());
+    shard.space.measure(shard.metrics());
     shard.tiers.configure(
         &start.config,
         start.around.store.as_ref(),
@@ -388,9 +389,9 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
                 queries.wake();
             }
         }
-        shard.space.look(shard.metrics());
-        upkeep::tend_lanes(&shard);
-        upkeep::report(&shard);
+        shard.space.measure(shard.metrics());
+        upkeep::update_lane_conditions(&shard);
+        upkeep::sample_metrics(&shard);
         shard.image(|image| (start.around.metadata)(image));
         let mut troubles = shard.troubles();
         if let Some(metrics) = &of_node {

@@ -114,7 +114,8 @@ pub(super) fn disks_of(start: &Start, lanes: &[OpenedLane]) -> Vec<DiskSpace> {
             let is_watched = !own.is_empty() || (nth == 0 && lanes.is_empty());
             is_watched.then(|| {
                 DiskSpace::new(
-                    (nth, path.to_owned()),
+                    nth,
+                    path.to_owned(),
                     own,
                     start.config.storage.min_free_bytes,
                 )

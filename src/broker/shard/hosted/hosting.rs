@@ -152,7 +152,7 @@ impl Hosting {
 
     /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
     pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
-        self.in_sync.note_news();
+        self.in_sync.request_full_scan();
         for topic in deleted {
             let events = self.drop_topic(topic);
             self.observers.notify_role_changes(&topic.name, &events);
@@ -247,7 +247,7 @@ impl Hosting {
         partitions: Range<i32>,
         recovered: &mut RecoveredPartitions,
     ) -> Vec<RoleEvent> {
-        self.in_sync.note_news();
+        self.in_sync.request_full_scan();
         // Every core needs the metrics: a core that hosts no partition of the topic may still send
         // its records.
         let parts = TopicParts {
@@ -303,7 +303,7 @@ impl Hosting {
             if hosted.is_led() {
                 self.in_sync.continue_reassignment(key);
                 if hosted.may_have_slack() {
-                    self.in_sync.look_at(key);
+                    self.in_sync.schedule_check(key);
                 }
                 if !hosted.has_enough_replicas() {
                     hosted.waiters.wake_writers();

@@ -441,7 +441,7 @@ impl FollowerSide {
         let mut will_last = self
             .partitions
             .get(key)
-            .is_some_and(|it| self.lacks_space(&it, key) || self.space.is_spared(it.lane()));
+            .is_some_and(|it| self.lacks_space(&it, key) || self.space.refuses_waits(it.lane()));
         if let Some(mut hosted) = self.partitions.get_mut(key)
             && let Some(followed) = follower_state(&mut hosted, &outbox, leader_epoch)
         {

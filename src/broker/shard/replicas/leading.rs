@@ -382,7 +382,7 @@ impl LeaderSide {
         let may_join = led.replicas.reported(node, end, ends, now().since_start());
         hosted.update_high_watermark(key);
         if may_join || hosted.is_slack_due() {
-            self.in_sync.look_at(key);
+            self.in_sync.schedule_check(key);
         }
     }
 

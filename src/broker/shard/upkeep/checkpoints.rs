@@ -1,8 +1,8 @@
-//! Checkpoints of the high watermarks of partitions with other replicas, one file for each lane.
+//! Checkpoints of the high watermarks of replicated partitions, one file for each lane.
 //!
-//! Without one, a node that has restarted shows no records until enough replicas are in sync again.
-//! It would also remove committed records for a leader that has lost them. Both are rare, so a file
-//! that is missing or damaged is ignored.
+//! Without a checkpoint, a restarted node shows no records until enough replicas are in sync again.
+//! The node would also truncate committed records to match a leader that has lost them. Both cases
+//! are rare, so a missing or damaged file is ignored.
 //!
 //! ```text
 //! count u32, each: topic id, index i32, high watermark i64, leader epoch i32; CRC-32 of all this
@@ -26,8 +26,8 @@ use crate::lanes::Lanes;
 use crate::lifecycle::Lifecycle;
 use crate::parts::BaseParts;
 
-/// As Kafka's `replica.high.watermark.checkpoint.interval.ms`.
-const EVERY: Duration = Duration::from_secs(5);
+/// The default of Kafka's `replica.high.watermark.checkpoint.interval.ms`.
+const CHECKPOINT_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The high watermark of one partition.
 #[derive(Debug, PartialEq, Eq)]
@@ -40,7 +40,7 @@ struct Checkpoint {
 }
 
 impl Checkpoint {
-    /// `None` if the log has no record before `high_watermark`.
+    /// Looks up the leader epoch. `None` if the log has no record before `high_watermark`.
     fn of(lane: &Lane, key: PartitionKey, high_watermark: Offset) -> Option<Checkpoint> {
         let mut epochs = lane.leader_epochs(key).into_iter();
         let (leader_epoch, _) = epochs.rfind(|(_, start)| *start < high_watermark)?;
@@ -54,7 +54,7 @@ impl Checkpoint {
 
 /// Reads and writes the checkpoints of one core.
 pub struct Checkpoints {
-    /// One for each lane. They end with the node.
+    /// The tasks that write the files, one for each lane. They end when the node stops.
     tasks: RefCell<Vec<Task<()>>>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -81,31 +81,38 @@ impl Checkpoints {
             for checkpoint in decode(&bytes).unwrap_or_default() {
                 self.restore(&checkpoint);
             }
-            let writing = spawn_in(Queue::Background, Rc::clone(self).keep_writing(lane, path));
+            let writing = spawn_in(
+                Queue::Background,
+                Rc::clone(self).write_periodically(lane, path),
+            );
             self.tasks.borrow_mut().push(writing);
         }
     }
 
+    /// Advances a partition's high watermark to its checkpoint, if the log still has the last
+    /// committed record, with the same leader epoch.
     fn restore(&self, checkpoint: &Checkpoint) {
         let key = checkpoint.key;
-        let to = checkpoint.high_watermark;
+        let high_watermark = checkpoint.high_watermark;
         if let Some(mut hosted) = self.partitions.get_mut(key)
-            && to <= hosted.partition.durable_end()
-            && Checkpoint::of(hosted.lane(), key, to).as_ref() == Some(checkpoint)
+            && high_watermark <= hosted.partition.durable_end()
+            && Checkpoint::of(hosted.lane(), key, high_watermark).as_ref() == Some(checkpoint)
         {
             hosted.advance(key, |partition| {
-                partition.advance_high_watermark(to);
+                partition.advance_high_watermark(high_watermark);
             });
         }
     }
 
-    async fn keep_writing(self: Rc<Self>, number: u16, path: PathBuf) {
+    /// Rewrites a lane's file whenever its high watermarks have changed, and once more at the stop.
+    async fn write_periodically(self: Rc<Self>, number: u16, path: PathBuf) {
         let mut written = Vec::new();
         let mut is_last = false;
-        // The lane's commits and the metadata, if the file has the end of each of its logs.
+        // The lane's count of commits and the metadata index, at a time when the file had the log
+        // end of each partition. No high watermark can move until one of the two numbers changes.
         let mut complete_at = None;
         while !is_last {
-            either(sleep(EVERY), self.lifecycle.stop_began()).await;
+            either(sleep(CHECKPOINT_INTERVAL), self.lifecycle.stop_began()).await;
             is_last = self.lifecycle.is_stopping();
             let Some(lane) = self.lanes.get(number) else {
                 return;
@@ -114,26 +121,28 @@ impl Checkpoints {
             if state == complete_at && !is_last {
                 continue;
             }
-            let mut present = Vec::new();
+            let mut current = Vec::new();
             let mut work = LongWork::default();
             let mut is_complete = true;
             for key in lane.partitions() {
-                if let Some(hosted) = self.partitions.get(key).filter(|one| {
-                    one.is_replicated() && !one.is_being_cut() && one.lane_number() == number
+                if let Some(hosted) = self.partitions.get(key).filter(|hosted| {
+                    hosted.is_replicated()
+                        && !hosted.is_being_cut()
+                        && hosted.lane_number() == number
                 }) {
                     let log = &hosted.partition;
                     let synced = log.high_watermark().min(log.durable_end());
                     is_complete &= synced == log.log_end();
-                    present.extend(Checkpoint::of(lane, key, synced));
+                    current.extend(Checkpoint::of(lane, key, synced));
                 }
                 work.yield_if_needed().await;
             }
-            complete_at = state.filter(|_| is_complete && present == written);
-            if present == written || self.lanes.has_failed(number) {
+            complete_at = state.filter(|_| is_complete && current == written);
+            if current == written || self.lanes.has_failed(number) {
                 continue;
             }
-            match write(&path, encode(&present)).await {
-                Ok(()) => written = present,
+            match overwrite_file(&path, encode(&current)).await {
+                Ok(()) => written = current,
                 Err(error) => {
                     tracing::warn!(%error, "the high watermarks were not written; trying again");
                 }
@@ -141,7 +150,7 @@ impl Checkpoints {
         }
     }
 
-    /// Waits for the last checkpoints of a node that stops.
+    /// Waits until the last checkpoints are written. Call it when the node stops.
     pub(crate) async fn finish(&self) {
         for last_checkpoint in self.tasks.take() {
             last_checkpoint.await;
@@ -149,8 +158,8 @@ impl Checkpoints {
     }
 }
 
-/// Overwrites the file, so that a full disk does not matter.
-async fn write(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> {
+/// Overwrites the file in place. Unlike a temporary file, that needs no space on a full disk.
+async fn overwrite_file(path: &Path, bytes: Vec<u8>) -> Result<(), DiskError> {
     let is_new = !disk::exists(path);
     let options = OpenOptions {
         write: true,
@@ -178,7 +187,8 @@ fn encode(checkpoints: &[Checkpoint]) -> Vec<u8> {
     out
 }
 
-/// Ignores what is left of a longer file.
+/// `None` if the file is damaged. Ignores bytes after the checksum, which remain if a longer file
+/// was overwritten.
 fn decode(file: &[u8]) -> Option<Vec<Checkpoint>> {
     let mut bytes = Bytes(file);
     let checkpoints = bytes.many(|bytes| {
@@ -217,13 +227,13 @@ mod tests {
             (encode(&checkpoint(1, 2)), 0),
             (encode(&checkpoint(1, 3)), 1),
         ] {
-            write(path, bytes).await.unwrap();
+            overwrite_file(path, bytes).await.unwrap();
             shard.upkeep.checkpoints.begin(directory).await;
             let hosted = shard.partitions.get(key).unwrap();
             assert_eq!(hosted.partition.high_watermark(), Offset(expected));
         }
         disk::remove_file(path).await.unwrap();
-        sleep(2 * EVERY).await;
+        sleep(2 * CHECKPOINT_INTERVAL).await;
         assert_eq!(
             decode(&disk::read_file(path).await.unwrap()).unwrap(),
             checkpoint(1, 3)

@@ -1,6 +1,6 @@
 //! Frees the space of deleted topics, now or after the next start.
 //!
-//! A deletion is durable in the metadata before any lane drops a partition. It remembers the
+//! A deletion is durable in the metadata before any lane drops a partition. The metadata keep the
 //! topic's id until every lane has durably dropped the topic's partitions. If a lane is opened with
 //! a partition of such a topic, the partition is dropped. Partitions of a topic that the metadata
 //! never knew are kept.
@@ -17,37 +17,39 @@ use crate::Messenger;
 use crate::asks::DroppingTopics;
 
 /// How often the metadata forgets deleted topics that every lane has dropped.
-const EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Removes deleted topics from the metadata once no lane has data of them. Runs on the
 /// controller's core until the node stops.
 pub async fn keep_forgetting(messenger: Messenger) {
     loop {
-        sleep(EVERY).await;
-        forget_deleted(&messenger).await;
+        sleep(CHECK_INTERVAL).await;
+        forget_dropped_topics(&messenger).await;
     }
 }
 
-/// Tells again and again up to which index of the metadata no lane of this node has data of
-/// deleted topics. Runs on one core of a node in a cluster, until the node stops.
-pub async fn keep_reporting_dropped(messenger: Messenger, tell: impl AsyncFn(MetadataIndex)) {
+/// Regularly calls `report` with a metadata index. The lanes of this node have dropped all topics
+/// that were deleted up to that index. Runs on one core of a cluster node, until the node stops.
+pub async fn keep_reporting_dropped(messenger: Messenger, report: impl AsyncFn(MetadataIndex)) {
     loop {
-        sleep(EVERY).await;
+        sleep(CHECK_INTERVAL).await;
         let answers = messenger.ask_all(&DroppingTopics).await;
-        let dropped_before = answers.into_iter().map(|answer| match answer {
-            Ok((seen, topics)) if topics.is_empty() => Some(seen),
-            _ => None,
-        });
-        let dropped_before: Option<Vec<MetadataIndex>> = dropped_before.collect();
-        if let Some(index) =
-            dropped_before.and_then(|dropped_before| dropped_before.into_iter().min())
-        {
-            tell(index).await;
+        // `None` if any core has not answered, or is still dropping a topic.
+        let indexes: Option<Vec<MetadataIndex>> = answers
+            .into_iter()
+            .map(|answer| match answer {
+                Ok((applied_index, dropping)) if dropping.is_empty() => Some(applied_index),
+                _ => None,
+            })
+            .collect();
+        if let Some(lowest) = indexes.and_then(|indexes| indexes.into_iter().min()) {
+            report(lowest).await;
         }
     }
 }
 
-async fn forget_deleted(messenger: &Messenger) {
+/// Asks the controller to forget the deleted topics that no core of this node is still dropping.
+async fn forget_dropped_topics(messenger: &Messenger) {
     let (index, mut ids) = messenger.image.with(|image| {
         let ids: BTreeSet<TopicId> = image.deleted_topics().iter().copied().collect();
         (image.index(), ids)
@@ -57,12 +59,12 @@ async fn forget_deleted(messenger: &Messenger) {
     }
     for answer in messenger.ask_all(&DroppingTopics).await {
         match answer {
-            Ok((seen, topics)) if seen >= index => {
-                for topic in topics {
+            Ok((applied_index, dropping)) if applied_index >= index => {
+                for topic in dropping {
                     ids.remove(&topic);
                 }
             }
-            // The core has not absorbed some of these deletions yet. Try again next time.
+            // The core has not applied some of these deletions yet. Try again next time.
             _ => return,
         }
     }

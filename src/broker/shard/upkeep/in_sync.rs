@@ -1,6 +1,8 @@
-//! Asks the controller to change ISRs. Replicas that have everything get into them. Replicas
-//! leave them if they lag behind, if their disk is slow, or if a reassignment no longer needs them.
-//! The slack of a partition follows its ISR.
+//! Asks the controller to expand and shrink ISRs, as Kafka's `AlterPartition` does.
+//!
+//! A replica joins the ISR when it has caught up. A replica leaves if it lags, if its disk is slow,
+//! or if a reassignment no longer needs it. The leader also asks for a new slack here: the number
+//! of in-sync replicas that a majority commit may leave out.
 
 use std::cell::Cell;
 use std::collections::BTreeSet;
@@ -26,19 +28,20 @@ use crate::parts::BaseParts;
 use crate::replicas::{Outbox, ReplicaRole};
 use crate::roles::Role;
 
-/// How often each partition is looked at. Replicas that may get into a set are not waited for.
-const EVERY: Duration = Duration::from_secs(1);
-/// A partition that rests gets only a glance, except at one of this many looks.
-const FULL_LOOK_EVERY: usize = 60;
-/// The partitions between two yields, which take about 100 µs.
-const GLANCES_AT_ONCE: usize = 128;
-/// How long to wait if the controller gave no clear answer.
+/// How often all led partitions are scanned. A replica that may join an ISR does not wait for the
+/// next scan: see [`InSyncKeeper::schedule_check`].
+const SCAN_INTERVAL: Duration = Duration::from_secs(1);
+/// An idle partition is skipped, except in one of this many scans.
+const IDLE_CHECK_EVERY_SCANS: usize = 60;
+/// How many partitions are scanned between two yields: about 100 µs of work.
+const PARTITIONS_PER_YIELD: usize = 128;
+/// How long to wait after a timeout, or after a request to a node that is not the controller.
 const RETRY_AFTER: Duration = Duration::from_millis(100);
 /// The most partitions in one request. The controller decides them in one step of a few ms.
 const CHANGES_MAX: usize = 500;
 
 /// The replicas of a partition that its reassignment no longer needs.
-fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
+fn unneeded_replicas(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
     let unneeded = image
         .reassignment(key.topic, key.index)
         .and_then(|reassignment| {
@@ -50,83 +53,107 @@ fn unneeded(image: &NodeView, key: PartitionKey) -> Vec<NodeId> {
     unneeded.unwrap_or_default()
 }
 
-/// Keeps the ISRs of the partitions that this core leads.
+/// Maintains the ISRs of the partitions that this core leads.
 pub struct InSyncKeeper {
-    /// Partitions whose ISR may have to change.
+    /// Partitions whose ISR may have to change. They are checked without waiting for a scan.
     due: Outbox,
-    /// Whether the metadata or the hosted partitions have changed since the last look.
-    has_news: Cell<bool>,
+    /// Whether the metadata or the hosted partitions have changed since the last scan.
+    needs_full_scan: Cell<bool>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     metrics: Rc<CoreMetrics>,
+}
+
+/// One pass over the partitions that a core leads.
+#[derive(Clone, Copy)]
+struct InSyncScan {
+    /// Counts the scans. Decides which of the idle partitions are checked.
+    number: usize,
+    /// Whether all idle partitions are checked.
+    is_full: bool,
+}
+
+/// What the leaders on a core ask the controller to change.
+#[derive(Default)]
+struct InSyncProposals {
+    slack: Vec<SlackChange>,
+    in_sync: Vec<InSyncChange>,
 }
 
 impl InSyncKeeper {
     pub(crate) fn new(base: &BaseParts) -> InSyncKeeper {
         InSyncKeeper {
             due: Outbox::default(),
-            has_news: Cell::new(true),
+            needs_full_scan: Cell::new(true),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
             metrics: Rc::clone(&base.metrics),
         }
     }
 
-    /// Keeps the ISRs of the partitions that this core leads, for as long as it runs.
-    /// `session` is how long a lease lasts.
+    /// Checks the ISRs and submits their changes, for as long as the core runs. `session` is how
+    /// long a node's lease lasts.
     pub async fn run(self: Rc<Self>, controller: impl Submit, session: Duration) {
-        let mut looked = now();
-        let mut looks = 0;
+        let mut last_scan = now();
+        let mut scans = 0;
         let mut leaders = Vec::new();
         loop {
-            let left = EVERY.saturating_sub(looked.elapsed());
-            either(self.due.came(), sleep(left)).await;
+            let until_scan = SCAN_INTERVAL.saturating_sub(last_scan.elapsed());
+            either(self.due.came(), sleep(until_scan)).await;
             let mut due = self.due.take();
-            if looked.elapsed() >= EVERY {
-                (looked, looks) = (now(), looks + 1);
-                let has_news = self.has_news.take();
-                if has_news {
-                    leaders = self.leaders().await;
+            if last_scan.elapsed() >= SCAN_INTERVAL {
+                last_scan = now();
+                scans += 1;
+                let scan = InSyncScan {
+                    number: scans,
+                    is_full: self.needs_full_scan.take(),
+                };
+                if scan.is_full {
+                    leaders = self.find_leaders().await;
                 }
-                let asked = due.into_iter().collect();
-                due = self.restless(&leaders, (looks, has_news), &asked).await;
+                let scheduled = due.into_iter().collect();
+                due = self.scan_leaders(&leaders, scan, &scheduled).await;
             }
-            let (slacks, changes) = self.changes_wanted(due, session).await;
+            let proposals = self.propose_changes(due, session).await;
             let leader = self.image.with(NodeView::node);
-            for some in slacks.chunks(CHANGES_MAX) {
-                let changes = some.to_vec();
-                let asked = some.iter();
-                let asked = asked.map(|one| (one.key, one.leader_epoch));
+            for chunk in proposals.slack.chunks(CHANGES_MAX) {
+                let changes = chunk.to_vec();
+                let partitions = chunk.iter().map(|change| (change.key, change.leader_epoch));
                 let command = SetSlack { leader, changes }.into();
-                self.ask(&controller, command, asked).await;
+                self.submit(&controller, command, partitions).await;
             }
-            for some in changes.chunks(CHANGES_MAX) {
-                let changes = some.to_vec();
-                let asked = some.iter();
-                let asked = asked.map(|one| (one.key(), one.leader_epoch));
+            for chunk in proposals.in_sync.chunks(CHANGES_MAX) {
+                let changes = chunk.to_vec();
+                let partitions = chunk
+                    .iter()
+                    .map(|change| (change.key(), change.leader_epoch));
                 let command = Command::ChangeInSync { leader, changes };
-                self.ask(&controller, command, asked).await;
+                self.submit(&controller, command, partitions).await;
             }
         }
     }
 
-    /// Has a partition looked at soon if its reassignment waits for the leader.
+    /// Schedules a check if a reassignment waits for the leader to remove replicas from the ISR.
     pub(crate) fn continue_reassignment(&self, key: PartitionKey) {
-        if self.image.with(|image| !unneeded(image, key).is_empty()) {
+        if self
+            .image
+            .with(|image| !unneeded_replicas(image, key).is_empty())
+        {
             self.due.push(key);
         }
     }
 
-    /// Ends the rest of all partitions, because the metadata or the hosted partitions have changed.
-    pub(crate) fn note_news(&self) {
-        self.has_news.set(true);
+    /// Makes the next scan check idle partitions too. Call it when the metadata or the hosted
+    /// partitions have changed.
+    pub(crate) fn request_full_scan(&self) {
+        self.needs_full_scan.set(true);
     }
 
     /// The partitions that this core leads, or will once their logs are checked.
-    async fn leaders(&self) -> Vec<PartitionKey> {
+    async fn find_leaders(&self) -> Vec<PartitionKey> {
         let mut leaders = Vec::new();
-        for some in self.partitions.keys().chunks(GLANCES_AT_ONCE) {
-            leaders.extend(some.iter().filter(|key| {
+        for chunk in self.partitions.keys().chunks(PARTITIONS_PER_YIELD) {
+            leaders.extend(chunk.iter().filter(|key| {
                 let hosted = self.partitions.get(**key);
                 hosted.is_some_and(|it| matches!(it.role(), Role::Leader(_)))
             }));
@@ -135,55 +162,54 @@ impl InSyncKeeper {
         leaders
     }
 
-    /// The led partitions that need a full look, with those that have `asked` for one. Updates the
-    /// metrics of all.
-    async fn restless(
+    /// Returns the partitions whose ISR must be checked: all that are `scheduled` or not idle, and
+    /// the idle ones whose turn it is. Also updates the replication metrics. An idle partition is
+    /// fully in sync, so skipping it does not change those.
+    async fn scan_leaders(
         &self,
         leaders: &[PartitionKey],
-        (looks, has_news): (usize, bool),
-        asked: &BTreeSet<PartitionKey>,
+        scan: InSyncScan,
+        scheduled: &BTreeSet<PartitionKey>,
     ) -> Vec<PartitionKey> {
-        let mut count = 0;
-        let mut incomplete = 0;
-        let mut refusing = 0;
+        let mut led_count = 0;
+        let mut under_replicated = 0;
+        let mut under_minimum = 0;
         let mut lag = 0;
-        let mut restless = Vec::new();
+        let mut to_check = Vec::new();
         let at = now().since_start();
         for (number, key) in leaders.iter().enumerate() {
-            if number.is_multiple_of(GLANCES_AT_ONCE) {
+            if number.is_multiple_of(PARTITIONS_PER_YIELD) {
                 yield_if_needed().await;
             }
             let Some(mut led) = self.partitions.led_mut(*key) else {
                 continue;
             };
-            count += 1;
-            let end = led.partition.log_end();
-            let has_turn = (number + looks).is_multiple_of(FULL_LOOK_EVERY);
-            let rests = match &mut led.replicas {
-                ReplicaRole::Led(led) => led.replicas.rests(end, at),
+            led_count += 1;
+            let log_end = led.partition.log_end();
+            let has_turn = (number + scan.number).is_multiple_of(IDLE_CHECK_EVERY_SCANS);
+            // `rests` also records that the followers of an idle partition are caught up now.
+            let is_idle = match &mut led.replicas {
+                ReplicaRole::Led(led) => led.replicas.rests(log_end, at),
                 ReplicaRole::None | ReplicaRole::Followed(_) => true,
             };
-            if rests && !has_news && !has_turn && !asked.contains(key) {
+            if is_idle && !scan.is_full && !has_turn && !scheduled.contains(key) {
                 continue;
             }
-            restless.push(*key);
-            incomplete += u64::from(!led.all_replicas_are_in_sync());
-            refusing += u64::from(!led.has_enough_replicas());
+            to_check.push(*key);
+            under_replicated += u64::from(!led.all_replicas_are_in_sync());
+            under_minimum += u64::from(!led.has_enough_replicas());
             lag = lag.max(led.replica_lag());
         }
-        let figures = &self.metrics.cluster;
-        figures.under_replicated.set(gauge(incomplete));
-        figures.under_minimum.set(gauge(refusing));
-        figures.replica_lag.set(gauge(lag));
-        self.metrics.load.leaders.set(gauge(count));
-        restless
+        let cluster = &self.metrics.cluster;
+        cluster.under_replicated.set(gauge(under_replicated));
+        cluster.under_minimum.set(gauge(under_minimum));
+        cluster.replica_lag.set(gauge(lag));
+        self.metrics.load.leaders.set(gauge(led_count));
+        to_check
     }
 
-    async fn changes_wanted(
-        &self,
-        keys: Vec<PartitionKey>,
-        session: Duration,
-    ) -> (Vec<SlackChange>, Vec<InSyncChange>) {
+    /// Checks the slack and the ISR of each partition in `keys`.
+    async fn propose_changes(&self, keys: Vec<PartitionKey>, session: Duration) -> InSyncProposals {
         let at = now();
         let lag_max_ms = self
             .image
@@ -192,17 +218,18 @@ impl InSyncKeeper {
         // The controller may grant longer leases than this node's settings say.
         let longest = self.image.with(|image| image.longest_lease());
         let session = session.max(longest.unwrap_or_default());
-        let mut slacks = Vec::new();
-        let mut changes = Vec::new();
+        let mut proposals = InSyncProposals::default();
         for key in keys {
-            slacks.extend(self.slack_wanted(key));
-            changes.extend(self.change_wanted(key, at, Waits { lag_max, session }));
+            proposals.slack.extend(self.propose_slack(key));
+            let change = self.propose_in_sync(key, at, Waits { lag_max, session });
+            proposals.in_sync.extend(change);
             yield_if_needed().await;
         }
-        (slacks, changes)
+        proposals
     }
 
-    fn slack_wanted(&self, key: PartitionKey) -> Option<SlackChange> {
+    /// The new slack that a partition's leader should ask for. `None` if there is nothing to ask.
+    fn propose_slack(&self, key: PartitionKey) -> Option<SlackChange> {
         let mut led = self.partitions.led_mut(key);
         let led = led.as_deref_mut().filter(|led| led.may_have_slack())?;
         let ends = (led.partition.durable_end(), led.partition.high_watermark());
@@ -217,7 +244,7 @@ impl InSyncKeeper {
         self.image.with(|image| {
             let topic = image.topic_by_id(key.topic)?;
             let place = image.place(key)?;
-            let removes_replicas = !unneeded(image, key).is_empty();
+            let removes_replicas = !unneeded_replicas(image, key).is_empty();
             if removes_replicas {
                 // The reassignment may be the operator's remedy for replicas that are gone.
                 in_sync_min = 1;
@@ -238,16 +265,25 @@ impl InSyncKeeper {
         })
     }
 
-    fn change_wanted(&self, key: PartitionKey, at: Instant, waits: Waits) -> Option<InSyncChange> {
+    /// The new ISR that a partition's leader should ask for. `None` if there is nothing to ask. In
+    /// that case, a partition that is fully replicated and committed is marked as idle.
+    fn propose_in_sync(
+        &self,
+        key: PartitionKey,
+        at: Instant,
+        waits: Waits,
+    ) -> Option<InSyncChange> {
         let mut led = self.partitions.led_mut(key)?;
-        // A wait for a follower outside the ISR may have ended at the last look.
+        // The previous check may have ended the wait for a follower outside the ISR, so the high
+        // watermark may be able to advance.
         led.update_high_watermark(key);
         led.tell_positions(key);
-        let ends = (led.partition.log_end(), led.partition.high_watermark());
+        let log_end = led.partition.log_end();
+        let high_watermark = led.partition.high_watermark();
         let leader_epoch = led.partition.leader_epoch();
         let can_spare = led.has_enough_replicas();
-        let may_rest = can_spare
-            && ends.0 == ends.1
+        let may_become_idle = can_spare
+            && log_end == high_watermark
             && led.all_replicas_are_in_sync()
             && !led.may_have_slack();
         let ReplicaRole::Led(replicas) = &led.replicas else {
@@ -260,16 +296,19 @@ impl InSyncKeeper {
         };
         self.image.with(|image| {
             let place = image.place(key)?;
-            let is_running = |node, broker_epoch| {
+            let is_eligible = |node, broker_epoch| {
                 let registration = image.registration(node);
-                let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                let is_spared = can_spare && image.is_burden(key, place, node);
+                let has_current_epoch =
+                    registration.is_some_and(|it| it.broker_epoch == broker_epoch);
+                // A follower with a slow disk or a broken link would delay producers.
+                let is_left_out = can_spare && image.is_burden(key, place, node);
                 let may_join =
                     image.replica_serves(place, node) && image.damage(key, node).is_none();
-                is_same && may_join && !is_spared
+                has_current_epoch && may_join && !is_left_out
             };
             replicas.replicas.prefer(place.replicas.first()?.node);
-            let mut released = unneeded(image, key);
+            // The replicas that should leave the ISR although they are caught up.
+            let mut released = unneeded_replicas(image, key);
             if !planted::on("remove-replicas-with-slack") && replicas.replicas.has_slack() {
                 released.clear();
             }
@@ -278,18 +317,19 @@ impl InSyncKeeper {
             }
             let registered = |node: NodeId| Some(image.registration(node)?.broker_epoch);
             if released.contains(&place.leader)
-                && !replicas.replicas.may_hand_over(ends.1, registered)
+                && !replicas.replicas.may_hand_over(high_watermark, registered)
             {
                 released.clear();
             }
             let hands_over = released.contains(&place.leader);
             replicas.replicas.release(released);
+            let ends = (log_end, high_watermark);
             let wanted = replicas
                 .replicas
-                .wanted(ends, at.since_start(), waits, is_running);
+                .wanted(ends, at.since_start(), waits, is_eligible);
             let Some(wanted) = wanted else {
-                if may_rest {
-                    replicas.replicas.begin_rest(ends.0, at.since_start());
+                if may_become_idle {
+                    replicas.replicas.begin_rest(log_end, at.since_start());
                 }
                 return None;
             };
@@ -308,21 +348,22 @@ impl InSyncKeeper {
         })
     }
 
-    /// Sends a command about these partitions. Their leaders may ask again after it.
-    async fn ask(
+    /// Sends a command about `partitions` to the controller, and waits for the decision. A leader
+    /// has one request in flight at most, so each may then propose its next change.
+    async fn submit(
         &self,
         controller: &impl Submit,
         command: Command,
-        asked: impl Iterator<Item = (PartitionKey, LeaderEpoch)>,
+        partitions: impl Iterator<Item = (PartitionKey, LeaderEpoch)>,
     ) {
         let decision = controller.submit(command).await;
-        let is_unknown = decision.is_err_and(|refusal| {
+        let is_undecided = decision.is_err_and(|refusal| {
             matches!(
                 refusal.code,
                 ErrorCode::RequestTimedOut | ErrorCode::NotController
             )
         });
-        for (key, leader_epoch) in asked {
+        for (key, leader_epoch) in partitions {
             if let Some(mut led) = self.partitions.led_mut(key)
                 && led.partition.leader_epoch() == leader_epoch
                 && let ReplicaRole::Led(replicas) = &mut led.replicas
@@ -330,13 +371,13 @@ impl InSyncKeeper {
                 replicas.replicas.answered();
             }
         }
-        if is_unknown {
+        if is_undecided {
             sleep(RETRY_AFTER).await;
         }
     }
 
-    /// Has a partition looked at soon, because its ISR may have to change.
-    pub(crate) fn look_at(&self, key: PartitionKey) {
+    /// Checks the ISR of a partition soon, without waiting for the next scan.
+    pub(crate) fn schedule_check(&self, key: PartitionKey) {
         self.due.push(key);
     }
 }

@@ -1,15 +1,17 @@
-//! The metrics of one core. Some are counted as events happen, others are read regularly.
+//! The metrics of one core. Some are counted as events happen, others are sampled regularly.
 
 use std::cell::Cell;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_shards::Mesh;
 use streambus_shards::ThreadUsage;
 use streambus_shards::disk::DiskActivity;
 use streambus_storage::{CommitMeasurement, LaneStats, SlowCommit};
 use streambus_telemetry::CoreMetrics;
 
 use crate::Shard;
+use crate::asks::{AnyAnswer, AnyAsk};
 use crate::hosted::Partitions;
 use crate::image::CoreImage;
 use crate::lanes::Lanes;
@@ -17,12 +19,12 @@ use crate::parts::BaseParts;
 use crate::producers::KnownProducers;
 use crate::roles::Observers;
 
-/// The metrics of one core, and what was already counted.
+/// Updates the metrics of one core. Keeps the totals of the last sample, to count the difference.
 pub struct ShardMetrics {
     last_commit: Cell<Option<CommitMeasurement>>,
     /// The number of requests to other cores that the metrics already include.
     hops_counted: Cell<u64>,
-    /// The number of delayed messages that the metrics already include.
+    /// The number of messages delayed by a full ring that the metrics already include.
     full_counted: Cell<u64>,
     /// What the thread had used at the last report.
     usage_counted: Cell<ThreadUsage>,
@@ -54,7 +56,7 @@ impl ShardMetrics {
         }
     }
 
-    /// Counts a commit.
+    /// Records the duration and size of a WAL commit, and the cause if it was slow.
     pub(crate) fn committed(&self, commit: CommitMeasurement) {
         let wal = &self.metrics.wal;
         wal.sync_ns.record(nanos(commit.sync));
@@ -79,12 +81,15 @@ impl ShardMetrics {
         self.last_commit.get()
     }
 
-    fn show(&self, hops: u64, full: u64) {
+    fn sample(&self, mesh: &Mesh<AnyAsk, AnyAnswer>) {
+        let hops = mesh.hops();
+        let full = mesh.full();
         self.report_load();
         self.observers.report();
-        let mesh = &self.metrics.mesh;
-        mesh.hops.increment(hops - self.hops_counted.replace(hops));
-        mesh.full.increment(full - self.full_counted.replace(full));
+        let hops_before = self.hops_counted.replace(hops);
+        let full_before = self.full_counted.replace(full);
+        self.metrics.mesh.hops.increment(hops - hops_before);
+        self.metrics.mesh.full.increment(full - full_before);
         let producer_bytes = gauge(self.producers.bytes() as u64);
         self.metrics.produce.producer_bytes.set(producer_bytes);
         let lanes: Vec<LaneStats> = self.lanes.each().map(|lane| lane.stats()).collect();
@@ -139,19 +144,16 @@ impl ShardMetrics {
         load.sent_bytes.absolute(usage.sent_bytes);
         let replicas = gauge(self.partitions.count() as u64);
         load.replicas.set(replicas);
-        // In a cluster, `keep_in_sync` counts the leaders, because it visits them anyway.
+        // In a cluster, `InSyncKeeper` counts the leaders, because it visits them anyway.
         if self.image.with(|image| image.voters().is_empty()) {
             load.leaders.set(replicas);
         }
     }
 }
 
-/// Updates the metrics that are read and not counted.
-pub fn report(shard: &Shard) {
-    shard
-        .upkeep
-        .figures
-        .show(shard.mesh.hops(), shard.mesh.full());
+/// Updates the metrics that are sampled, not counted as events happen.
+pub fn sample_metrics(shard: &Shard) {
+    shard.upkeep.figures.sample(&shard.mesh);
 }
 
 /// A duration in nanoseconds, for histograms.

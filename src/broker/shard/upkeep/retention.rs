@@ -17,10 +17,11 @@ use crate::producers::KnownProducers;
 use crate::refused::RefusedBatches;
 
 /// How often retention by size and by key is applied. A fast producer can fill a disk within
-/// minutes, and looking at a partition costs about a microsecond.
-pub(super) const EVERY: Duration = Duration::from_secs(10);
+/// minutes, and checking a partition costs about a microsecond.
+pub(super) const RETENTION_INTERVAL: Duration = Duration::from_secs(10);
 
-/// A smaller difference between the two times of the clock is only the length of a pass.
+/// The least difference between the clock's early and late time that counts as a clock jump. The
+/// early time is read at the start of a pass, so a smaller difference is only the pass's duration.
 const JUMP_MS_MIN: i64 = 60_000;
 
 /// Applies retention to the partitions of one core.
@@ -45,22 +46,24 @@ impl Retention {
         }
     }
 
-    /// Applies retention for as long as the core runs. Retention by age is applied every
-    /// `ages_every` only, since records may be old when they come, and clients must be able to read
-    /// them first (Kafka's `log.retention.check.interval.ms`).
-    pub async fn run(self: Rc<Self>, ages_every: Duration) {
-        let mut aged = now();
+    /// Applies retention for as long as the core runs.
+    ///
+    /// Retention by age runs only once in `age_check_interval`, which is Kafka's
+    /// `log.retention.check.interval.ms`. Records may already be old when they are produced, and
+    /// clients must be able to read them first.
+    pub async fn run(self: Rc<Self>, age_check_interval: Duration) {
+        let mut last_age_check = now();
         loop {
-            sleep(EVERY.min(ages_every)).await;
+            sleep(RETENTION_INTERVAL.min(age_check_interval)).await;
             let now_ms = self.clock.early_ms();
-            let by_age = now().since(aged) >= ages_every;
+            let by_age = now().since(last_age_check) >= age_check_interval;
             if by_age {
-                aged = now();
+                last_age_check = now();
             }
             self.refused.expire();
             self.producers.expire(now_ms).await;
             for key in self.partitions.keys() {
-                self.retain(key, now_ms, by_age);
+                self.apply_to_partition(key, now_ms, by_age);
                 if by_age {
                     self.remove_overdue(key, now_ms).await;
                 }
@@ -70,20 +73,21 @@ impl Retention {
         }
     }
 
-    /// Applies retention to one partition; by age only if that is due. Counts the remaining bytes.
-    fn retain(&self, key: PartitionKey, now_ms: i64, by_age: bool) {
+    /// Applies compaction and retention to one partition, and updates the metric of its size.
+    /// Retention by age applies only if `by_age` is set.
+    fn apply_to_partition(&self, key: PartitionKey, now_ms: i64, by_age: bool) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
         if hosted.is_being_cut() {
             return;
         }
-        let times = (now_ms, self.clock.late_ms());
-        clean(&hosted, key, times, &self.image);
+        let late_ms = self.clock.late_ms();
+        update_compaction(&hosted, key, now_ms, late_ms, &self.image);
         if hosted.is_led() {
             self.watch_transactions(&mut hosted);
             let limit_ms = age_limit_ms(&hosted, key, &self.image, now_ms);
-            remove_old(&mut hosted, key, now_ms, limit_ms.filter(|_| by_age));
+            enforce_retention_limits(&mut hosted, key, now_ms, limit_ms.filter(|_| by_age));
             hosted.tell_positions(key);
             hosted.note_traffic(key);
         }
@@ -101,7 +105,8 @@ impl Retention {
             .watch_transactions(timeout_max, now().since_start());
     }
 
-    /// Removes expired records that share their range with young ones. `None` if there are none.
+    /// Removes overdue records that share a stored range with unexpired ones, which
+    /// [`enforce_retention_limits`] therefore leaves. Reads the log. `None` if it removes nothing.
     async fn remove_overdue(&self, key: PartitionKey, now_ms: i64) -> Option<()> {
         let (lane, limit_ms) = {
             let hosted = self.partitions.get(key)?;
@@ -141,12 +146,15 @@ fn age_limit_ms(
     image.with(|image| image.age_limit_ms(key.topic, hosted.settings(), now_ms))
 }
 
-/// Removes records whose key has a newer one, if the topic wants that. Each replica does this by
-/// itself.
-fn clean(
+/// Gives the lane a partition's compaction policy, and the offset up to which it may compact. Stops
+/// compaction if the topic is not compacted. Each replica compacts by itself.
+///
+/// `now_ms` and `late_ms` are the clock's early and late time, which differ after a clock jump.
+fn update_compaction(
     hosted: &HostedPartition,
     key: PartitionKey,
-    (now_ms, late_ms): (i64, i64),
+    now_ms: i64,
+    late_ms: i64,
     image: &CoreImage,
 ) {
     let settings = hosted.settings();
@@ -155,7 +163,7 @@ fn clean(
     }
     let jump_ms = Some(late_ms.saturating_sub(now_ms)).filter(|ms| *ms >= JUMP_MS_MIN);
     let jump_ms = jump_ms.unwrap_or(0);
-    // The copy of a move, or a replica that is out of sync, may lack any of them.
+    // The copy that a move is making, or a replica that is out of sync, may lack any tombstone.
     let keeps_tombstones = image.is_moving(key) || !hosted.all_replicas_are_in_sync();
     let mut limit = image.with(|image| image.removable_tombstones_end(key));
     if planted::on("trust-each-leader-with-tombstones") {
@@ -179,28 +187,33 @@ fn clean(
         min_compaction_lag_ms: lag_ms,
         max_compaction_lag_ms: settings.max_compaction_lag_ms.max(lag_ms),
         min_cleanable_dirty_ppm: settings.min_cleanable_dirty_ratio.0,
-        // A tombstone's time must not be over when a clock that was set back returns.
+        // If the clock was set back and is then corrected, tombstones must not expire early.
         delete_retention_ms: settings.delete_retention_ms.saturating_add(jump_ms),
         removable_tombstones_end: removable_end,
     };
-    let mut decided = hosted.irrevocable_end(image, key);
+    let mut compactable_end = hosted.irrevocable_end(image, key);
     // A follower that lags within the ISR must still get each tombstone and marker.
     if !planted::on("clean-ahead-of-the-slowest") && !keeps_tombstones {
-        decided = decided.min(hosted.held_by_all().unwrap_or(decided));
+        compactable_end = compactable_end.min(hosted.held_by_all().unwrap_or(compactable_end));
     }
-    hosted.lane().clean(key, policy, decided, now_ms);
+    hosted.lane().clean(key, policy, compactable_end, now_ms);
 }
 
-/// Moves the log start behind records that are too old or too much. Only the limit on the size
-/// deletes records of an open transaction, because it protects the disk.
-fn remove_old(led: &mut HostedPartition, key: PartitionKey, now_ms: i64, limit_ms: Option<u64>) {
+/// Advances the log start past the records beyond `retention.ms` or `retention.bytes`. Only the
+/// limit on the size deletes records of an open transaction, because that limit protects the disk.
+fn enforce_retention_limits(
+    led: &mut HostedPartition,
+    key: PartitionKey,
+    now_ms: i64,
+    limit_ms: Option<u64>,
+) {
     // Without the delete policy, only compaction limits the log.
     if !led.settings().cleanup_policy.delete {
         return;
     }
     let limit_bytes = u64::try_from(led.settings().retention_bytes).ok();
     if let Some(tier) = &led.tier {
-        return tier.expire(led, (limit_ms, limit_bytes), now_ms);
+        return tier.expire(led, limit_ms, limit_bytes, now_ms);
     }
     let lane = led.lane();
     let committed = led.partition.high_watermark();

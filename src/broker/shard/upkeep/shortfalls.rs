@@ -7,26 +7,29 @@ use streambus_metadata::Image;
 use streambus_metadata::tables::WantedReplicas;
 use streambus_shards::sleep;
 
-use crate::Shard;
+use crate::{CoreImage, Lifecycle};
 
-/// The least time between two lines.
+/// The least time between two warnings.
 const LOG_EVERY: Duration = Duration::from_secs(1);
-/// The most topics that a line names.
+/// The most topics that a warning names.
 const NAMED_MAX: usize = 5;
 
 /// Warns at the start, and when topics or nodes come or go. Runs on one core of each node.
-pub async fn keep_logging_shortfalls(shard: Rc<Shard>) {
+pub async fn keep_logging_shortfalls(image: Rc<CoreImage>, lifecycle: Rc<Lifecycle>) {
     let counts = |image: &Image| (image.table::<WantedReplicas>().len(), image.nodes().len());
     let mut logged = (0, 0);
     loop {
-        let changed = || Some(shard.image(|image| counts(image))).filter(|now| *now != logged);
-        logged = shard.lifecycle.watch_cluster(changed).await;
-        shard.image(|image| log(image));
+        let changed = || {
+            let current = image.with(|image| counts(image));
+            (current != logged).then_some(current)
+        };
+        logged = lifecycle.watch_cluster(changed).await;
+        image.with(|image| log_shortfalls(image));
         sleep(LOG_EVERY).await;
     }
 }
 
-fn log(image: &Image) {
+fn log_shortfalls(image: &Image) {
     let nodes = image.nodes().len();
     let wanted = image.table::<WantedReplicas>().iter();
     let short = wanted.filter(|(_, wanted)| usize::from(wanted.factor) > nodes);

@@ -1,5 +1,7 @@
-//! Free space: batches are refused before the disk is full. Retention, deletion and flushes, which
-//! free space, need some space themselves.
+//! Watches the disks of a core: their free space, and whether they hang.
+//!
+//! Batches are refused before a disk is full, because retention, deletion and flushes need some
+//! space themselves in order to free space.
 
 use std::cell::{Cell, RefCell};
 use std::path::PathBuf;
@@ -16,47 +18,49 @@ use super::gauge;
 use crate::Shard;
 use crate::asks::{AppendRefusal, DiskRoom};
 
-/// The highest age of the last look at the file system when a batch is appended. A fast disk writes
-/// 250 MB in this time, half of the default `storage.min_free_bytes`. A look takes about a
+/// An append measures the free space again if the last measurement is this old. A fast disk writes
+/// 250 MB in this time, half of the default `storage.min_free_bytes`. A measurement takes about a
 /// microsecond.
-const LOOK_AGE_MAX: Duration = Duration::from_millis(100);
-/// Batches are accepted again once this fraction of the limit is free above the limit. Otherwise a
-/// disk at the limit would switch between the two states with each batch.
-const RESUME_ABOVE_PART: u64 = 8;
-/// Plans leave each lane the room of this many log files: two further logs, a flush and a merge.
+const MEASUREMENT_AGE_MAX: Duration = Duration::from_millis(100);
+/// Batches are accepted again once the free space exceeds the limit by the limit divided by this.
+/// With a limit of 800 MB, batches are refused below 800 MB and accepted again at 900 MB. Otherwise
+/// a disk at the limit would switch between the two states with each batch.
+const RESUME_MARGIN_DIVISOR: u64 = 8;
+/// Plans that place replicas leave each lane the space of this many log files: two further logs,
+/// a flush and a merge.
 const WORKING_LOG_FILES: u64 = 4;
-/// Fills in percent, each with the percentage of tables that may be dead from there on. Each step
-/// about doubles what a rewrite copies for a byte that it frees.
+/// Pairs of percentages: from this fill of the disk on, this share of the tables' bytes may be
+/// dead. Each step about doubles what a rewrite copies for each byte that it frees.
 const DEAD_PERCENT_BY_FILL: [(u64, u64); 4] = [(0, 50), (60, 15), (80, 8), (92, 4)];
 
-/// The fill from which local retention no longer keeps uploaded records.
+/// From this fill of a disk on, local retention no longer keeps records that were uploaded.
 const TIGHT_PERCENT: u64 = 90;
 
 /// A disk hangs if a commit, or a wait for room in a lane, takes this long.
 pub const HANGS_AFTER: Duration = Duration::from_secs(3);
 
-/// What has changed since the last look at the free space.
+/// How the state of a disk has changed with a measurement of its free space.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Turn {
+enum SpaceTransition {
     /// Batches are refused from now on.
     Low,
     /// Batches are accepted again.
     Recovered,
 }
 
-/// Whether there is space for batches.
+/// The free space of one disk, and whether it is enough to accept batches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-struct Watermark {
+struct FreeSpace {
     min_free_bytes: u64,
     free_bytes: u64,
     capacity_bytes: u64,
     is_low: bool,
 }
 
-impl Watermark {
-    /// Accepts all batches until the first look.
-    fn new(min_free_bytes: u64) -> Watermark {
-        Watermark {
+impl FreeSpace {
+    /// Accepts all batches until the first measurement.
+    fn new(min_free_bytes: u64) -> FreeSpace {
+        FreeSpace {
             min_free_bytes,
             free_bytes: u64::MAX,
             capacity_bytes: u64::MAX,
@@ -64,16 +68,16 @@ impl Watermark {
         }
     }
 
-    /// Evaluates the free space. Returns what has changed.
-    fn look(&mut self, free_bytes: u64) -> Option<Turn> {
+    /// Records a measurement. Returns the change of state, if there is one.
+    fn record(&mut self, free_bytes: u64) -> Option<SpaceTransition> {
         self.free_bytes = free_bytes;
         if !self.is_low && free_bytes < self.min_free_bytes {
             self.is_low = true;
-            return Some(Turn::Low);
+            return Some(SpaceTransition::Low);
         }
         if self.is_low && free_bytes >= self.resume_bytes() {
             self.is_low = false;
-            return Some(Turn::Recovered);
+            return Some(SpaceTransition::Recovered);
         }
         None
     }
@@ -85,6 +89,7 @@ impl Watermark {
         (used / (usable / 100).max(1)).min(100)
     }
 
+    /// What the lanes on this disk must know about its space.
     fn conditions(&self, may_write_once: bool) -> LaneConditions {
         let mut steps = DEAD_PERCENT_BY_FILL.into_iter();
         let step = steps.rfind(|(from, _)| *from <= self.fill_percent());
@@ -99,15 +104,17 @@ impl Watermark {
     /// The free space at which batches are accepted again.
     fn resume_bytes(&self) -> u64 {
         self.min_free_bytes
-            .saturating_add(self.min_free_bytes / RESUME_ABOVE_PART)
+            .saturating_add(self.min_free_bytes / RESUME_MARGIN_DIVISOR)
     }
 
-    /// Moves leave a twentieth of the disk, or the minimum once more if that is less.
+    /// Whether the disk is too full for the copy of a move. Beyond `min_free_bytes`, moves leave a
+    /// margin free: a twentieth of the disk, or `min_free_bytes` again if that is less.
     fn is_nearly_full(&self) -> bool {
         let margin = self.min_free_bytes.min(self.capacity_bytes / 20);
         self.is_low || self.free_bytes < self.min_free_bytes.saturating_add(margin)
     }
 
+    /// What the health report shows while the disk refuses batches.
     fn low(&self, directory: &str) -> Option<LowSpace> {
         self.is_low.then(|| LowSpace {
             directory: directory.to_owned(),
@@ -131,19 +138,20 @@ impl Watermark {
     }
 }
 
-/// Tells the lanes of the cluster's version and of the free space. Call it about once a second.
-pub fn tend_lanes(shard: &Shard) {
+/// Passes the cluster version and the free space on to the lanes, and marks disks as slow or
+/// hanging. Call it about once a second.
+pub fn update_lane_conditions(shard: &Shard) {
     let may_write_once = shard.image(|image| image.version()) >= THIRD_VERSION;
     let space = &shard.space;
     let has_others = shard.image(|image| image.disks(image.node()).is_some());
     space.has_other_disks.set(has_others);
     for (number, lane) in shard.lanes.working() {
         let disk = space.disk(lane);
-        lane.tend(disk.watermark.get().conditions(may_write_once));
+        lane.tend(disk.free_space.get().conditions(may_write_once));
         let state = shard.image(|image| image.lane_state(image.node(), number));
         disk.is_slow.set(state == DiskState::Slow);
     }
-    for disk in space.working() {
+    for disk in space.working_disks() {
         let hangs =
             disk.has_stuck_lane.get() || disk.lanes.iter().any(|it| it.commit_time() > HANGS_AFTER);
         disk.hangs.set(hangs);
@@ -153,30 +161,31 @@ pub fn tend_lanes(shard: &Shard) {
     }
 }
 
-/// The refusal of a batch for a disk that holds up others. It may still be committed.
-fn unanswered() -> AppendRefusal {
+/// The refusal of a batch whose disk hangs or is slow. The batch may still be committed.
+fn slow_disk_refusal() -> AppendRefusal {
     let message = "the disk of the partition hangs or is very slow; send the batch again";
     AppendRefusal::new(ErrorCode::KafkaStorageError, message.to_owned())
 }
 
-/// The free space of the disks that have a core's lanes, as of the last look.
+/// The free space of the disks that have a core's lanes, as of the last measurement.
 pub struct Space {
     core: CoreId,
     disks: Vec<DiskSpace>,
-    looked: Cell<Instant>,
+    measured_at: Cell<Instant>,
     /// The positions of the node's disks that have failed.
     failed: RefCell<Vec<usize>>,
-    /// Whether the node has several. Connections then carry the batches of more than one.
+    /// Whether the node has several disks. A connection then carries batches for more than one, so
+    /// a request that waits for one disk delays the requests for the others.
     has_other_disks: Cell<bool>,
 }
 
 /// The free space of one data directory.
 pub struct DiskSpace {
-    /// Its position among the node's directories.
+    /// The position of the directory among the node's data directories.
     position: usize,
     directory: PathBuf,
     lanes: Vec<Rc<Lane>>,
-    watermark: Cell<Watermark>,
+    free_space: Cell<FreeSpace>,
     is_slow: Cell<bool>,
     hangs: Cell<bool>,
     /// Whether a lane has had no room for [`HANGS_AFTER`], and still has none.
@@ -188,11 +197,11 @@ impl Space {
     pub fn new(core: CoreId, directory: PathBuf, min_free_bytes: u64) -> Space {
         Space::of_disks(
             core,
-            vec![DiskSpace::new((0, directory), Vec::new(), min_free_bytes)],
+            vec![DiskSpace::new(0, directory, Vec::new(), min_free_bytes)],
         )
     }
 
-    /// Accepts all batches until the first look.
+    /// Accepts all batches until the first measurement.
     ///
     /// # Panics
     /// Without a disk.
@@ -201,17 +210,18 @@ impl Space {
         Space {
             core,
             disks,
-            looked: Cell::new(now()),
+            measured_at: Cell::new(now()),
             failed: RefCell::default(),
             has_other_disks: Cell::default(),
         }
     }
 
+    /// The disk that has `lane`. The first disk need not list its lanes.
     fn disk(&self, lane: &Rc<Lane>) -> &DiskSpace {
-        let has_it = |disk: &&DiskSpace| disk.lanes.iter().any(|one| Rc::ptr_eq(one, lane));
+        let has_lane = |disk: &&DiskSpace| disk.lanes.iter().any(|one| Rc::ptr_eq(one, lane));
         self.disks[1..]
             .iter()
-            .find(has_it)
+            .find(has_lane)
             .unwrap_or(&self.disks[0])
     }
 
@@ -226,29 +236,34 @@ impl Space {
 
     /// The directories whose disks hang.
     pub(crate) fn hung(&self) -> Vec<String> {
-        let hung = self.working().filter(|disk| disk.hangs.get());
+        let hung = self.working_disks().filter(|disk| disk.hangs.get());
         hung.map(|it| it.directory.display().to_string()).collect()
     }
 
-    /// The refusal of a request that would wait for a disk that hangs, and hold up other disks.
+    /// Refuses a request if the disk of its lane hangs, so that it does not delay requests for the
+    /// node's other disks. On a node with one disk, the request waits.
     pub(crate) fn hang_refusal(&self, lane: &Rc<Lane>) -> Option<AppendRefusal> {
-        (self.has_other_disks.get() && self.disk(lane).hangs.get()).then(unanswered)
+        (self.has_other_disks.get() && self.disk(lane).hangs.get()).then(slow_disk_refusal)
     }
 
-    /// Whether nobody waits for room in a lane, because its disk hangs or is slow.
-    pub(crate) fn is_spared(&self, lane: &Rc<Lane>) -> bool {
+    /// Whether writers must not wait for room in `lane`: its disk hangs or is slow, and the node
+    /// has other disks.
+    pub(crate) fn refuses_waits(&self, lane: &Rc<Lane>) -> bool {
         let disk = self.disk(lane);
         self.has_other_disks.get() && (disk.hangs.get() || disk.is_slow.get())
     }
 
-    /// Waits until a full lane should be tried again, unless that would hold up other disks.
+    /// Waits until an append to a full lane should be tried again.
+    ///
+    /// On a node with several disks, the wait ends with a refusal after [`HANGS_AFTER`]. The disk
+    /// then counts as hanging until the lane has room.
     pub(crate) async fn wait_for_room(&self, lane: &Rc<Lane>) -> Result<(), AppendRefusal> {
         if !self.has_other_disks.get() {
             lane.writable().await;
             return Ok(());
         }
-        if self.is_spared(lane) {
-            return Err(unanswered());
+        if self.refuses_waits(lane) {
+            return Err(slow_disk_refusal());
         }
         if timeout(HANGS_AFTER, lane.writable()).await.is_ok() {
             return Ok(());
@@ -256,34 +271,36 @@ impl Space {
         let disk = self.disk(lane);
         let lane = Rc::clone(lane);
         disk.hangs.set(true);
-        if !disk.has_stuck_lane.replace(true) {
+        if !disk.has_stuck_lane.get() {
+            disk.has_stuck_lane.set(true);
             let is_stuck = Rc::clone(&disk.has_stuck_lane);
-            let ending = async move {
+            let clear_when_writable = async move {
                 lane.writable().await;
                 is_stuck.set(false);
             };
-            spawn(ending).detach();
+            spawn(clear_when_writable).detach();
         }
-        Err(unanswered())
+        Err(slow_disk_refusal())
     }
 
     /// What operators see while batches are refused: the disk with the least space.
     pub(crate) fn low(&self) -> Option<LowSpace> {
-        let low = |disk: &DiskSpace| disk.watermark.get().low(&disk.directory.to_string_lossy());
-        self.working()
+        let low = |disk: &DiskSpace| disk.free_space.get().low(&disk.directory.to_string_lossy());
+        self.working_disks()
             .filter_map(low)
             .min_by_key(|low| low.free_bytes)
     }
 
-    /// The position of a lane's disk, and its space. Only the lane's own dead bytes count.
+    /// The position of a lane's disk among the data directories, and the space on that disk. The
+    /// dead bytes are only those of the lane.
     pub(crate) fn room(&self, lane: &Rc<Lane>) -> (usize, DiskRoom) {
         let disk = self.disk(lane);
         let dead_bytes = lane.stats().dead_bytes;
-        let Watermark {
+        let FreeSpace {
             free_bytes,
             min_free_bytes,
             ..
-        } = disk.watermark.get();
+        } = disk.free_space.get();
         (
             disk.position,
             DiskRoom {
@@ -295,7 +312,8 @@ impl Space {
         )
     }
 
-    fn working(&self) -> impl Iterator<Item = &DiskSpace> {
+    /// The disks that have not failed.
+    fn working_disks(&self) -> impl Iterator<Item = &DiskSpace> {
         let disks = self.disks.iter();
         disks.filter(|disk| !self.failed.borrow().contains(&disk.position))
     }
@@ -305,73 +323,84 @@ impl Space {
         self.failed.borrow().clone()
     }
 
-    /// Returns whether that is news.
+    /// Records that the disk at `position` has failed. Returns `false` if that was already known.
     pub(crate) fn note_failure(&self, position: usize) -> bool {
         let mut failed = self.failed.borrow_mut();
         let is_new = !failed.contains(&position);
-        failed.extend(is_new.then_some(position));
+        if is_new {
+            failed.push(position);
+        }
         is_new
     }
 
-    /// Whether the disk of a lane should lose what the store has too.
+    /// Whether the disk of a lane is so full that uploaded records should be freed from it early.
     pub(crate) fn is_tight(&self, lane: &Rc<Lane>) -> bool {
-        let watermark = self.disk(lane).watermark.get();
-        watermark.is_nearly_full() || watermark.fill_percent() >= TIGHT_PERCENT
+        let free_space = self.disk(lane).free_space.get();
+        free_space.is_nearly_full() || free_space.fill_percent() >= TIGHT_PERCENT
     }
 
     /// Whether the disk of a lane has too little space for what a move copies.
     pub(crate) fn is_nearly_full(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> bool {
-        self.look_if_due(metrics);
-        self.disk(lane).watermark.get().is_nearly_full()
+        self.measure_if_due(metrics);
+        self.disk(lane).free_space.get().is_nearly_full()
     }
 
     /// The refusal of a batch, if its lane has no space for it.
     pub(crate) fn refusal(&self, lane: &Rc<Lane>, metrics: &CoreMetrics) -> Option<AppendRefusal> {
-        self.look_if_due(metrics);
-        self.disk(lane).watermark.get().refusal()
+        self.measure_if_due(metrics);
+        self.disk(lane).free_space.get().refusal()
     }
 
-    /// Why the disk refuses the records of a coordinator. They may use half of the space that must
-    /// stay free, so that consumers can go on reading.
+    /// The refusal of a coordinator's records, if their lane has no space for them. Coordinators
+    /// may use half of `min_free_bytes`, so that consumers can still join groups and commit.
     pub(crate) fn coordinator_refusal(
         &self,
         lane: &Rc<Lane>,
         metrics: &CoreMetrics,
     ) -> Option<AppendRefusal> {
         let refusal = self.refusal(lane, metrics)?;
-        let watermark = self.disk(lane).watermark.get();
-        (watermark.free_bytes < watermark.min_free_bytes / 2).then_some(refusal)
+        let free_space = self.disk(lane).free_space.get();
+        (free_space.free_bytes < free_space.min_free_bytes / 2).then_some(refusal)
     }
 
-    fn look_if_due(&self, metrics: &CoreMetrics) {
-        if self.looked.get().elapsed() >= LOOK_AGE_MAX {
-            self.look(metrics);
+    fn measure_if_due(&self, metrics: &CoreMetrics) {
+        if self.measured_at.get().elapsed() >= MEASUREMENT_AGE_MAX {
+            self.measure(metrics);
         }
     }
 
-    /// Reads the free space. The metrics show the fullest disk.
-    pub fn look(&self, metrics: &CoreMetrics) {
-        self.looked.set(now());
-        let sizes = self.working().filter_map(|one| {
-            // A file system that can't be asked fails writes too, and those failures are handled.
-            let (capacity_bytes, free_bytes) = disk::space(&one.directory).ok()?;
-            one.note(self.core.0, capacity_bytes, free_bytes);
-            Some((gauge(free_bytes), gauge(capacity_bytes)))
-        });
-        let fullest = sizes.min_by(|one, other| (one.0 / one.1).total_cmp(&(other.0 / other.1)));
-        if let Some((free_bytes, capacity_bytes)) = fullest {
+    /// Measures the free space of each working disk. The metrics show the fullest disk.
+    pub fn measure(&self, metrics: &CoreMetrics) {
+        self.measured_at.set(now());
+        let mut measured = Vec::new();
+        for one in self.working_disks() {
+            // If a file system can't report its space, its writes fail too. Those are handled.
+            if let Ok((capacity_bytes, free_bytes)) = disk::space(&one.directory) {
+                one.record_measurement(self.core.0, capacity_bytes, free_bytes);
+                measured.push(one.free_space.get());
+            }
+        }
+        let free_share = |it: &FreeSpace| gauge(it.free_bytes) / gauge(it.capacity_bytes);
+        let fullest = measured
+            .iter()
+            .min_by(|one, other| free_share(one).total_cmp(&free_share(other)));
+        if let Some(fullest) = fullest {
             let storage = &metrics.storage;
-            storage.disk_free_bytes.set(free_bytes);
-            storage.disk_capacity_bytes.set(capacity_bytes);
+            storage.disk_free_bytes.set(gauge(fullest.free_bytes));
+            storage
+                .disk_capacity_bytes
+                .set(gauge(fullest.capacity_bytes));
             storage.low_space.set(u8::from(self.low().is_some()));
         }
     }
 }
 
 impl DiskSpace {
-    /// A directory with its position among the node's, and the core's lanes in it.
+    /// `position` is that of `directory` among the node's data directories. `lanes` are the core's
+    /// lanes in the directory.
     pub fn new(
-        (position, directory): (usize, PathBuf),
+        position: usize,
+        directory: PathBuf,
         lanes: Vec<Rc<Lane>>,
         min_free_bytes: u64,
     ) -> DiskSpace {
@@ -379,29 +408,30 @@ impl DiskSpace {
             position,
             directory,
             lanes,
-            watermark: Cell::new(Watermark::new(min_free_bytes)),
+            free_space: Cell::new(FreeSpace::new(min_free_bytes)),
             is_slow: Cell::default(),
             hangs: Cell::default(),
             has_stuck_lane: Rc::default(),
         }
     }
 
-    fn note(&self, core: u16, capacity_bytes: u64, free_bytes: u64) {
-        let mut space = self.watermark.get();
+    /// Records the space of the disk, and logs when batches start or cease to be refused.
+    fn record_measurement(&self, core: u16, capacity_bytes: u64, free_bytes: u64) {
+        let mut space = self.free_space.get();
         space.capacity_bytes = capacity_bytes;
-        let turn = space.look(free_bytes);
-        self.watermark.set(space);
+        let transition = space.record(free_bytes);
+        self.free_space.set(space);
         let directory = self.directory.to_str();
         let min_free_bytes = space.min_free_bytes;
-        match turn {
-            Some(Turn::Low) => tracing::error!(
+        match transition {
+            Some(SpaceTransition::Low) => tracing::error!(
                 core,
                 directory,
                 free_bytes,
                 min_free_bytes,
                 "the disk is almost full: produce is refused until there is space"
             ),
-            Some(Turn::Recovered) => tracing::info!(
+            Some(SpaceTransition::Recovered) => tracing::info!(
                 core,
                 directory,
                 free_bytes,
@@ -420,32 +450,32 @@ mod tests {
     #[test]
     fn produce_stops_below_the_limit_and_resumes_above_it() {
         // Proves both limits, the gap between them, and that each change is logged once.
-        let mut space = Watermark::new(800);
+        let mut space = FreeSpace::new(800);
         assert_eq!(space.refusal(), None, "before the first look");
-        let looks = [
+        let measurements = [
             (801, None, false),
             (800, None, false),
-            (799, Some(Turn::Low), true),
+            (799, Some(SpaceTransition::Low), true),
             (0, None, true),
             (800, None, true),
             (899, None, true),
-            (900, Some(Turn::Recovered), false),
+            (900, Some(SpaceTransition::Recovered), false),
             (800, None, false),
-            (10, Some(Turn::Low), true),
-            (u64::MAX, Some(Turn::Recovered), false),
+            (10, Some(SpaceTransition::Low), true),
+            (u64::MAX, Some(SpaceTransition::Recovered), false),
         ];
-        for (step, (free_bytes, turn, refused)) in looks.into_iter().enumerate() {
-            assert_eq!(space.look(free_bytes), turn, "step {step}");
+        for (step, (free_bytes, transition, refused)) in measurements.into_iter().enumerate() {
+            assert_eq!(space.record(free_bytes), transition, "step {step}");
             assert_eq!(space.refusal().is_some(), refused, "step {step}");
         }
     }
 
     #[test]
     fn fewer_dead_bytes_are_allowed_as_the_refusal_comes_closer() {
-        let mut space = Watermark::new(1_000);
+        let mut space = FreeSpace::new(1_000);
         space.capacity_bytes = 11_000;
         for (free_bytes, percent) in [(11_000, 50), (5_001, 50), (5_000, 15), (3_000, 8), (0, 4)] {
-            space.look(free_bytes);
+            space.record(free_bytes);
             assert_eq!(space.conditions(true).dead_percent_max, Some(percent));
         }
     }
@@ -453,8 +483,8 @@ mod tests {
     #[test]
     fn a_refusal_is_retriable_and_says_what_to_do() {
         // Proves the code and that both numbers and the setting are named.
-        let mut space = Watermark::new(800);
-        space.look(7);
+        let mut space = FreeSpace::new(800);
+        space.record(7);
         let refusal = space.refusal().expect("7 < 800");
         assert_eq!(refusal.code, ErrorCode::KafkaStorageError);
         assert!(refusal.code.is_retriable());
@@ -466,8 +496,8 @@ mod tests {
     #[test]
     fn the_largest_limit_has_no_overflow() {
         // Proves that a limit beyond all disks refuses, and does not wrap.
-        let mut space = Watermark::new(u64::MAX);
-        assert_eq!(space.look(u64::MAX - 1), Some(Turn::Low));
-        assert_eq!(space.look(u64::MAX), Some(Turn::Recovered));
+        let mut space = FreeSpace::new(u64::MAX);
+        assert_eq!(space.record(u64::MAX - 1), Some(SpaceTransition::Low));
+        assert_eq!(space.record(u64::MAX), Some(SpaceTransition::Recovered));
     }
 }

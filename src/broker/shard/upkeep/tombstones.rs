@@ -13,7 +13,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{sleep, yield_if_needed};
 
-use super::retention::EVERY;
+use super::retention::RETENTION_INTERVAL;
 use crate::Messenger;
 use crate::clock::CoreClock;
 use crate::hosted::Partitions;
@@ -25,18 +25,20 @@ use crate::remote_asks::FindCompactedEnds;
 /// The most partitions in one request to another node or to the controller.
 const PARTITIONS_MAX: usize = 1_000;
 
-/// Keeps the tombstone limits of the partitions that this core leads.
+/// Raises the tombstone limits of the partitions that this core leads.
 pub struct TombstoneKeeper {
     clock: Rc<CoreClock>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
 }
 
-/// The next record of a partition, before the other replicas are asked.
+/// The next tombstone limit of a partition, before its followers have said how far they have
+/// compacted.
 struct LimitDraft {
     raised: RaisedLimit,
     retention_ms: i64,
-    /// The lowest end of compaction that is known so far. `None` if no mark is due.
+    /// The lowest offset up to which a replica has compacted, among the replicas asked so far.
+    /// `None` if no new mark is due, or if a follower has not answered.
     compacted_end: Option<Offset>,
     /// The cores that have the other replicas.
     followers: Vec<RemoteCore>,
@@ -54,30 +56,31 @@ impl TombstoneKeeper {
     /// Raises limits for as long as the core runs, as often as compaction is considered.
     pub async fn run(self: Rc<Self>, messenger: Messenger, check_interval: Duration) {
         loop {
-            sleep(EVERY.min(check_interval)).await;
+            sleep(RETENTION_INTERVAL.min(check_interval)).await;
             let mut drafts = Vec::new();
             for key in self.partitions.led_keys() {
-                drafts.extend(self.draft(key));
+                drafts.extend(self.draft_limit(key));
                 if drafts.len() == PARTITIONS_MAX {
-                    self.raise(&messenger, std::mem::take(&mut drafts)).await;
+                    self.raise_limits(&messenger, std::mem::take(&mut drafts))
+                        .await;
                 }
                 yield_if_needed().await;
             }
-            self.raise(&messenger, drafts).await;
+            self.raise_limits(&messenger, drafts).await;
         }
     }
 
     /// The offset before which the replica on this core has no replaced or aborted record.
     pub(crate) fn compacted_end(&self, key: PartitionKey) -> Offset {
-        // The copy of a move may have got records that compaction has removed here since.
+        // The copy that a move is making may have records that compaction has since removed here.
         let hosted = self.partitions.get(key);
         let settled = hosted.filter(|it| !it.is_being_cut() && !self.image.is_moving(key));
         let end = settled.and_then(|hosted| hosted.lane().cleaned_end(key));
         end.unwrap_or_default()
     }
 
-    /// `None` if the record of a partition stays as it is.
-    fn draft(&self, key: PartitionKey) -> Option<LimitDraft> {
+    /// Prepares the next tombstone limit of a partition. `None` if the limit stays as it is.
+    fn draft_limit(&self, key: PartitionKey) -> Option<LimitDraft> {
         let led = self.partitions.led(key)?;
         let is_due = led.settings().cleanup_policy.compact
             && led.all_replicas_are_in_sync()
@@ -88,8 +91,8 @@ impl TombstoneKeeper {
         }
         let retention_ms = led.settings().delete_retention_ms;
         let high_watermark = led.partition.high_watermark();
-        // With slack, a replica in the ISR may lack committed records. The first record must cover
-        // all that was removed, so it takes the high watermark anyway.
+        // With slack, a replica in the ISR may lack committed records. But a partition's first
+        // limit must cover all tombstones removed so far, so it starts at the high watermark.
         let first = || TombstoneLimit::new(high_watermark);
         self.image.with(|image| {
             image.removable_tombstones_end(key)?;
@@ -115,8 +118,9 @@ impl TombstoneKeeper {
         })
     }
 
-    async fn raise(&self, messenger: &Messenger, mut drafts: Vec<LimitDraft>) {
-        ask_followers(messenger, &mut drafts).await;
+    /// Completes the drafts with the followers' answers, and submits the limits that have changed.
+    async fn raise_limits(&self, messenger: &Messenger, mut drafts: Vec<LimitDraft>) {
+        collect_compacted_ends(messenger, &mut drafts).await;
         let mut limits = Vec::new();
         for draft in drafts {
             let mut raised = draft.raised;
@@ -128,7 +132,9 @@ impl TombstoneKeeper {
             let is_new = self.image.with(|image| {
                 image.table::<TombstoneLimit>().get(&raised.key) != Some(&raised.limit)
             });
-            limits.extend(is_new.then_some(raised));
+            if is_new {
+                limits.push(raised);
+            }
         }
         if !limits.is_empty() {
             // After a refusal, the next pass asks again.
@@ -139,7 +145,7 @@ impl TombstoneKeeper {
 }
 
 /// Lowers the `compacted_end` of each draft to that of its slowest replica.
-async fn ask_followers(messenger: &Messenger, drafts: &mut [LimitDraft]) {
+async fn collect_compacted_ends(messenger: &Messenger, drafts: &mut [LimitDraft]) {
     let mut by_core: BTreeMap<RemoteCore, Vec<usize>> = BTreeMap::new();
     for (number, draft) in drafts.iter().enumerate() {
         if draft.compacted_end.is_some() {
