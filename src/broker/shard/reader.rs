@@ -183,7 +183,7 @@ impl PartitionReader {
         for _ in 0..2 {
             if let Some((tier, end)) = self.remote(searched) {
                 let search =
-                    tier.find_time(&self.lane, (searched..end.min(until), time_ms), deadline);
+                    tier.find_time(&self.lane, searched..end.min(until), time_ms, deadline);
                 if let Some(hit) = Box::pin(search).await? {
                     return Ok(Some(hit));
                 }

@@ -56,17 +56,15 @@ fn partition(
 ) -> PartitionTiers<'static> {
     let error_code = found.as_ref().err().copied().unwrap_or_default().into();
     let status = found.unwrap_or_default();
-    let [log_start, local_start, tiered_end, high_watermark] =
-        status.offsets.map(|offset| offset.0);
     PartitionTiers {
         partition_index,
         error_code,
         state: status.state.into(),
         problem: status.problem.map(Into::into),
-        log_start,
-        local_start,
-        tiered_end,
-        high_watermark,
+        log_start: status.log_start.0,
+        local_start: status.local_start.0,
+        tiered_end: status.uploaded_end.0,
+        high_watermark: status.high_watermark.0,
         local_bytes: status.local_bytes.cast_signed(),
         remote_bytes: status.remote_bytes.cast_signed(),
         waiting_bytes: status.waiting_bytes.cast_signed(),

@@ -121,7 +121,7 @@ impl DeleteRecords {
         }
         shard
             .tiers
-            .trim((key, leader_epoch), to, self.deadline)
+            .trim(key, leader_epoch, to, self.deadline)
             .await?;
         let shard = Rc::clone(shard);
         // This runs to its end even if the client disconnects, because the lane and the partition

@@ -109,7 +109,7 @@ async fn begin_step(
 ) -> Result<LeaderEpoch, AppendRefusal> {
     let epoch = epoch_at(shard, key, step)?;
     if let MirrorStep::Cutting(offset) = step {
-        let offset = shard.tiers.cut((key, epoch), *offset).await?;
+        let offset = shard.tiers.cut(key, epoch, *offset).await?;
         epoch_at(shard, key, &MirrorStep::Cutting(offset))?;
         shard.replicas.cuts.cut_led_log(key, offset).await?;
         return Ok(epoch);

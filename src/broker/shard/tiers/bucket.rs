@@ -19,28 +19,52 @@ use super::permits::{Permits, TransferPace};
 use super::uptime;
 use crate::image::CoreImage;
 
-/// How often a request that waits asks whether the store makes progress.
+/// How often a waiting request checks whether the store makes progress.
 const PROGRESS_POLL: Duration = Duration::from_secs(1);
-/// With blocks of 1 MiB and 50 ms a request, this is more than a gigabyte a second.
+/// The most downloads at a time. With blocks of 1 MiB and 50 ms a request, this allows more than a
+/// gigabyte a second.
 const DOWNLOADS_MAX: usize = 64;
-/// Manifests have their own bound, so that a new leader of many partitions delays no replay.
+/// The most downloads of manifests at a time. They have their own bound, so that a new leader of
+/// many partitions does not delay consumers.
 const MANIFESTS_MAX: usize = 32;
-/// Smaller transfers do not wait for larger ones.
+/// A transfer of at most this size does not wait for room on the link.
 const SMALL_BYTES_MAX: usize = 16 << 10;
-/// How long uploads and downloads may queue on the link. Only the latter have a client that waits.
-const QUEUE_TIMES: [Duration; 2] = [Duration::from_secs(10), Duration::from_secs(2)];
-/// How long a failure is the answer, without a new request.
-pub(super) const FAILURE_LASTS: Duration = Duration::from_secs(1);
-/// How long operators see a failure of work that nobody repeats.
+/// How long an upload may queue on the link.
+const UPLOAD_QUEUE_TIME: Duration = Duration::from_secs(10);
+/// How long a download may queue on the link. This is shorter, because a client waits.
+const DOWNLOAD_QUEUE_TIME: Duration = Duration::from_secs(2);
+/// How long a failure is cached: callers get it again, and the store gets no new request.
+pub(super) const FAILURE_CACHED_FOR: Duration = Duration::from_secs(1);
+/// How long the status of a partition shows a failed read or deletion.
 pub(super) const PROBLEM_SHOWN_FOR: Duration = Duration::from_mins(1);
 
-/// In the order of the metric's labels.
+/// The kinds of request, in the order of the labels of the request metric.
 #[derive(Clone, Copy)]
 enum StoreVerb {
     Write,
     Read,
     List,
     Delete,
+}
+
+/// The result of a check of the store, which callers reuse for a while.
+#[derive(Clone)]
+pub(super) struct CachedCheck {
+    pub(super) result: Result<(), TierFailure>,
+    valid_until: Instant,
+}
+
+impl CachedCheck {
+    pub(super) fn new(result: Result<(), TierFailure>, valid_for: Duration) -> CachedCheck {
+        CachedCheck {
+            result,
+            valid_until: now() + valid_for,
+        }
+    }
+
+    pub(super) fn is_valid(&self) -> bool {
+        now() < self.valid_until
+    }
 }
 
 /// One direction of the link to the store.
@@ -59,13 +83,15 @@ impl LinkDirection {
         }
     }
 
-    /// Runs a transfer once the link has room. It gets the bytes that are under way, with its own.
-    async fn carry<T>(
+    /// Runs a transfer of `bytes` once the rate allows it and the link has room. `transfer` gets
+    /// the number of bytes in flight, including its own, to compute its deadline.
+    async fn run_transfer<T>(
         &self,
-        (bytes, rate): (usize, impl Fn() -> u64),
+        bytes: usize,
+        rate: impl Fn() -> u64,
         transfer: impl AsyncFnOnce(u64) -> Result<T, TierFailure>,
     ) -> Result<T, TierFailure> {
-        self.pace.pass(bytes as u64, rate).await;
+        self.pace.wait_for_turn(bytes as u64, rate).await;
         if bytes <= SMALL_BYTES_MAX {
             return transfer(bytes as u64).await;
         }
@@ -75,14 +101,14 @@ impl LinkDirection {
         let result = transfer(permit.all_taken() as u64).await;
         let cause = result.as_ref().err().map(|it| it.cause);
         if matches!(cause, None | Some(FailureCause::Unreachable)) {
-            let moved = cause.is_none().then_some(bytes);
-            self.window.borrow_mut().end(start, moved, uptime());
+            let moved_bytes = cause.is_none().then_some(bytes);
+            self.window.borrow_mut().end(start, moved_bytes, uptime());
         }
         result
     }
 }
 
-/// See the module.
+/// One core's client of the object store.
 pub(super) struct Bucket {
     store: OnceCell<Arc<dyn ObjectStore>>,
     pub(super) image: Rc<CoreImage>,
@@ -97,27 +123,26 @@ pub(super) struct Bucket {
     /// The bytes a second that downloads get while they are throttled for producers.
     replay_rate: Cell<Option<u64>>,
     /// When a request last succeeded, or found that a file is missing.
-    answered: Cell<Option<Instant>>,
+    answered_at: Cell<Option<Instant>>,
     deletes: Cell<DeleteBatch>,
     delete_failure: RefCell<Option<(Instant, TierFailure)>>,
 }
 
 impl Bucket {
     pub(super) fn new(image: &Rc<CoreImage>, metrics: &Rc<CoreMetrics>) -> Bucket {
-        let [up, down] = QUEUE_TIMES.map(LinkDirection::new);
         Bucket {
             store: OnceCell::new(),
             image: Rc::clone(image),
             metrics: Rc::clone(metrics),
             marker: MarkerCheck::default(),
             upload_right: UploadRight::default(),
-            up,
-            down,
+            up: LinkDirection::new(UPLOAD_QUEUE_TIME),
+            down: LinkDirection::new(DOWNLOAD_QUEUE_TIME),
             downloads: Permits::default(),
             manifests: Permits::default(),
             downloaded_bytes: Cell::default(),
             replay_rate: Cell::default(),
-            answered: Cell::default(),
+            answered_at: Cell::default(),
             deletes: Cell::default(),
             delete_failure: RefCell::default(),
         }
@@ -136,12 +161,12 @@ impl Bucket {
         self.replay_rate.set(bytes_per_second);
     }
 
-    /// How many names [`Bucket::remove`] should get.
-    pub(super) fn deleted_at_once(&self) -> usize {
+    /// The most names to pass to one call of [`Bucket::remove`].
+    pub(super) fn names_per_delete_max(&self) -> usize {
         self.deletes.get().names_max()
     }
 
-    /// Why the last deletion has failed.
+    /// Why the last deletion has failed, if that was recently.
     pub(super) fn delete_problem(&self) -> Option<TierFailure> {
         let (at, failure) = self.delete_failure.borrow().clone()?;
         (at.elapsed() < PROBLEM_SHOWN_FOR).then_some(failure)
@@ -153,13 +178,13 @@ impl Bucket {
 
     /// How long the store has answered nothing since a caller began to wait.
     pub(super) fn silence_since(&self, since: Instant) -> Duration {
-        self.answered
+        self.answered_at
             .get()
             .map_or(since, |at| at.max(since))
             .elapsed()
     }
 
-    /// Logs and counts a new failure.
+    /// Logs and counts a new failure, if its cause is an error of the store. Returns the failure.
     pub(super) fn report(&self, failure: TierFailure) -> TierFailure {
         if let Some(errors) = self.metrics.tiers.errors.get(failure.cause as usize) {
             errors.increment(1);
@@ -168,6 +193,7 @@ impl Bucket {
         failure
     }
 
+    /// Reports that the file `name` is damaged, and returns that failure.
     pub(super) fn damaged(&self, name: &str) -> TierFailure {
         self.report(
             FailureCause::Damaged
@@ -175,14 +201,18 @@ impl Bucket {
         )
     }
 
-    /// The caller reports a failure.
+    /// Sends one request, and waits while the store makes progress. `name` is for the error
+    /// message. `bytes` are those in flight, which extend the deadline. The caller must report a
+    /// failure.
     async fn call<T>(
         &self,
-        (verb, name, bytes): (StoreVerb, &str, u64),
+        verb: StoreVerb,
+        name: &str,
+        bytes: u64,
         send: impl FnOnce(&dyn ObjectStore) -> StoreCall<T>,
     ) -> Result<T, TierFailure> {
         let unset = || {
-            FailureCause::Place
+            FailureCause::WrongStore
                 .because("a topic is tiered, but this node has no tiering.url; set it and restart")
         };
         let store = self.store.get().ok_or_else(unset)?;
@@ -190,7 +220,8 @@ impl Bucket {
         let began = now();
         let mut call = send(&**store);
         let mut progress = store.progress();
-        let mut moved = began;
+        let mut progressed_at = began;
+        // The progress of an upload is not visible.
         let unseen_bytes = if matches!(verb, StoreVerb::Write) {
             bytes
         } else {
@@ -199,10 +230,16 @@ impl Bucket {
         let answer = loop {
             let answer = timeout(PROGRESS_POLL, &mut call).await;
             let latest = store.progress();
-            if std::mem::replace(&mut progress, latest) != latest {
-                moved = now();
+            if latest != progress {
+                progress = latest;
+                progressed_at = now();
             }
-            if answer.is_ok() || is_overdue(began.elapsed(), moved.elapsed(), (bytes, unseen_bytes))
+            if answer.is_ok()
+                || is_overdue(
+                    began.elapsed(),
+                    progressed_at.elapsed(),
+                    (bytes, unseen_bytes),
+                )
             {
                 break answer;
             }
@@ -212,7 +249,7 @@ impl Bucket {
             .as_ref()
             .is_ok_and(|it| it.as_ref().err().is_none_or(is_missing))
         {
-            self.answered.set(Some(now()));
+            self.answered_at.set(Some(now()));
             for direction in [&self.up, &self.down] {
                 direction.window.borrow_mut().answered_in(began.elapsed());
             }
@@ -241,24 +278,26 @@ impl Bucket {
             let setting = |it: &NodeView| it.settings().tiering.upload_bytes_per_second;
             self.image.with(setting).unsigned_abs()
         };
-        let transfer = async |under_way| {
+        let transfer = async |bytes_in_flight| {
             let begin = |store: &dyn ObjectStore| store.put(name.to_owned(), file);
-            self.call((StoreVerb::Write, name, under_way), begin).await
+            self.call(StoreVerb::Write, name, bytes_in_flight, begin)
+                .await
         };
-        let written = self.up.carry((bytes, rate), transfer).await;
+        let written = self.up.run_transfer(bytes, rate, transfer).await;
         written.map_err(|it| self.report(it))?;
         self.metrics.tiers.uploaded_bytes.increment(bytes as u64);
         Ok(())
     }
 
-    /// The caller reports a failure.
+    /// Reads a range of a file, without waiting for the rate or the link. The caller must report a
+    /// failure.
     pub(super) async fn get(
         &self,
         name: &str,
         range: Range<u64>,
         expected_bytes: u64,
     ) -> Result<Vec<u8>, TierFailure> {
-        let call = self.call((StoreVerb::Read, name, expected_bytes), |store| {
+        let call = self.call(StoreVerb::Read, name, expected_bytes, |store| {
             store.get(name.to_owned(), range)
         });
         let bytes = call.await?;
@@ -268,7 +307,7 @@ impl Bucket {
         Ok(bytes)
     }
 
-    /// Downloads a part of a file. The caller verifies it.
+    /// Downloads a range of a file, within the limits on downloads. The caller verifies the bytes.
     pub(super) async fn download(
         &self,
         name: &str,
@@ -280,21 +319,22 @@ impl Bucket {
             let most = self.image.with(setting).unsigned_abs();
             self.replay_rate.get().map_or(most, |rate| rate.min(most))
         };
-        let transfer = async |under_way| {
+        let transfer = async |bytes_in_flight| {
             let _permit = self.downloads.take(1, || DOWNLOADS_MAX).await;
-            self.get(name, range, under_way).await
+            self.get(name, range, bytes_in_flight).await
         };
-        let read = self.down.carry((bytes, rate), transfer).await;
+        let read = self.down.run_transfer(bytes, rate, transfer).await;
         read.map_err(|it| self.report(it))
     }
 
-    /// The key that a file needs, if the store says so.
+    /// The encryption key of a file. `None` if it has none, or if the request fails.
     pub(super) async fn key_of(&self, name: &str) -> Option<u64> {
         let begin = |store: &dyn ObjectStore| store.key_of(name.to_owned());
-        self.call((StoreVerb::Read, name, 0), begin).await.ok()?
+        self.call(StoreVerb::Read, name, 0, begin).await.ok()?
     }
 
-    /// Downloads the manifest that `id` names once it is its turn.
+    /// Downloads a manifest. `id` is a function, because the head may change while the download
+    /// waits for its turn or for the store.
     pub(super) async fn manifest(
         &self,
         folder: &PartitionFolder,
@@ -311,19 +351,19 @@ impl Bucket {
         }
     }
 
-    /// Passes all names below a folder to `see`, part by part.
+    /// Lists all files below a folder, and passes each page of their names to `visit`.
     pub(super) async fn list(
         &self,
         folder: &str,
-        mut see: impl AsyncFnMut(Vec<String>) -> Result<(), TierFailure>,
+        mut visit: impl AsyncFnMut(Vec<String>) -> Result<(), TierFailure>,
     ) -> Result<(), TierFailure> {
         let mut after = None;
         loop {
-            let call = self.call((StoreVerb::List, folder, 0), |store| {
+            let call = self.call(StoreVerb::List, folder, 0, |store| {
                 store.list(folder.to_owned(), after)
             });
             let Listing { names, next } = call.await.map_err(|it| self.report(it))?;
-            see(names).await?;
+            visit(names).await?;
             if next.is_none() {
                 return Ok(());
             }
@@ -331,16 +371,16 @@ impl Bucket {
         }
     }
 
-    /// Writes a claim. It does not wait for uploads, because another cluster may wait for it.
+    /// Writes a claim. It does not queue behind uploads, because another cluster may wait for it.
     pub(super) async fn put_claim(&self, name: &str) -> Result<(), TierFailure> {
         let begin = |store: &dyn ObjectStore| store.put(name.to_owned(), Vec::new());
-        let written = self.call((StoreVerb::Write, name, 0), begin).await;
+        let written = self.call(StoreVerb::Write, name, 0, begin).await;
         written.map_err(|it| self.report(it))
     }
 
     /// Deletes claims, which need no [`Bucket::check_deletion`].
     pub(super) async fn remove_claims(&self, names: Vec<String>) -> Result<(), TierFailure> {
-        let call = self.call((StoreVerb::Delete, CLAIMS, 0), |store| store.remove(names));
+        let call = self.call(StoreVerb::Delete, CLAIMS, 0, |store| store.remove(names));
         call.await.map_err(|it| self.report(it))
     }
 
@@ -351,10 +391,11 @@ impl Bucket {
         };
         let removed = match self.check_deletion().await {
             Ok(()) => {
-                let call = self.call((StoreVerb::Delete, &first, 0), |store| store.remove(names));
+                let call = self.call(StoreVerb::Delete, &first, 0, |store| store.remove(names));
                 call.await.map_err(|it| self.report(it))
             }
-            // The store works, and health names another cluster if one answers.
+            // This is no failure of the store. The health report names the other cluster, if that
+            // is running.
             Err(refusal) if refusal.cause == FailureCause::Conflict => return Err(refusal),
             failed => failed,
         };
@@ -370,13 +411,13 @@ impl Bucket {
     pub(super) async fn remove_all(&self, folder: &str) -> Result<(), TierFailure> {
         let remove = async |mut names: Vec<String>| {
             while !names.is_empty() {
-                let count = names.len().min(self.deleted_at_once());
+                let count = names.len().min(self.names_per_delete_max());
                 self.remove(names.drain(..count).collect()).await?;
             }
             Ok(())
         };
         self.list(folder, remove).await?;
-        let call = self.call((StoreVerb::Delete, folder, 0), |store| {
+        let call = self.call(StoreVerb::Delete, folder, 0, |store| {
             store.remove_folder(folder.to_owned())
         });
         call.await.map_err(|it| self.report(it))

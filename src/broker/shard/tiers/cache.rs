@@ -1,5 +1,7 @@
-//! The downloads of one core. Each runs in a task of its own, so it outlasts the fetch that began
-//! it. [`DownloadLedger`] decides when it begins, and how long its result stays.
+//! The downloads of one core, and the cache of their results.
+//!
+//! Each download runs in a task of its own, so it outlasts the fetch that began it.
+//! [`DownloadLedger`] decides when a download begins, and how long its result stays.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -14,10 +16,10 @@ use super::log::TieredLog;
 use super::uptime;
 use crate::gauge;
 
-/// An object that has no more than a block comes together with its index.
+/// An object of at most this size, one block, is downloaded in one request with its index.
 const SMALL_BYTES_MAX: usize = 1 << 20;
 
-/// A file, and a position in it.
+/// Identifies a download: a file, and the byte position at which the download begins.
 pub(super) type PartKey = (FileId, u64);
 
 /// What one request downloads.
@@ -25,12 +27,13 @@ pub(super) type PartKey = (FileId, u64);
 pub(super) enum FilePart {
     /// A page, or the index of an object.
     Contents,
+    /// One block of an object's batches.
     Block(Extent),
-    /// A small object.
+    /// All of a small object.
     Whole,
 }
 
-/// What a download has brought.
+/// The verified and decoded result of a download.
 #[derive(Clone)]
 pub(super) enum Downloaded {
     Page(Rc<[Entry]>),
@@ -39,9 +42,44 @@ pub(super) enum Downloaded {
     Whole(Rc<ObjectIndex>, Buf),
 }
 
+/// Who asks for a download, and how urgently.
+#[derive(Clone, Copy)]
+pub(super) struct Requester {
+    pub(super) reader: ReaderId,
+    pub(super) need: DownloadNeed,
+}
+
+impl Requester {
+    /// A reader that waits for the block.
+    pub(super) fn waiting(reader: ReaderId) -> Requester {
+        let need = DownloadNeed::Block;
+        Requester { reader, need }
+    }
+
+    /// A reader that will reach the block later.
+    pub(super) fn reading_ahead(reader: ReaderId) -> Requester {
+        let need = DownloadNeed::Ahead;
+        Requester { reader, need }
+    }
+}
+
+/// The state of a download that the cache has admitted.
+pub(super) enum DownloadProgress {
+    UnderWay,
+    Done(Downloaded),
+}
+
+/// What a download's task needs to know.
+#[derive(Clone)]
+struct PendingDownload {
+    /// Weak, because the log refers to the cache.
+    log: Weak<TieredLog>,
+    file: Entry,
+    part: FilePart,
+}
+
 enum CacheSlot {
-    /// The log is weak, because it refers to the cache.
-    Asked(Weak<TieredLog>, Entry, FilePart),
+    Pending(PendingDownload),
     Done(Downloaded),
 }
 
@@ -58,7 +96,7 @@ impl FilePart {
         }
     }
 
-    /// `None` unless these are the bytes that were written.
+    /// Verifies and decodes the downloaded bytes. `None` if they are not those that were written.
     fn decode(self, file: &Entry, bytes: Vec<u8>) -> Option<Downloaded> {
         let index = |bytes: &[u8]| {
             let index = ObjectIndex::decode(file, bytes).filter(|_| file.contents.matches(bytes));
@@ -85,7 +123,7 @@ impl FilePart {
     }
 }
 
-/// See the module.
+/// The parts of files that one core has downloaded, or is downloading.
 pub(super) struct DownloadCache {
     bucket: Rc<Bucket>,
     ledger: RefCell<DownloadLedger<PartKey, CacheSlot>>,
@@ -108,7 +146,7 @@ impl DownloadCache {
             .set(SMALL_BYTES_MAX.min(bytes_max / 16));
     }
 
-    /// The part of an object that has its index.
+    /// What to download in order to get an object's index.
     pub(super) fn index_part(&self, object: &Entry) -> FilePart {
         if object.bytes <= self.small_bytes_max.get() as u64 {
             FilePart::Whole
@@ -117,15 +155,16 @@ impl DownloadCache {
         }
     }
 
-    /// A part of a file, or `Some(None)` while it is on its way. Its end wakes the readers of
-    /// `log`. `None` if it has not begun.
-    #[expect(clippy::option_option, reason = "both are explained above")]
+    /// Looks up a part of a file, and begins its download if the cache has room. `None` if the
+    /// download cannot begin yet. The end of a download wakes the readers of `log`.
     pub(super) fn request(
         self: &Rc<Self>,
         log: &Rc<TieredLog>,
-        (file, part): (&Entry, FilePart),
-        (reader, need): (ReaderId, DownloadNeed),
-    ) -> Option<Option<Downloaded>> {
+        file: &Entry,
+        part: FilePart,
+        requester: Requester,
+    ) -> Option<DownloadProgress> {
+        let Requester { reader, need } = requester;
         let range = part.range(file);
         let asked = DownloadRequest {
             key: part.key(file),
@@ -137,31 +176,43 @@ impl DownloadCache {
                 FilePart::Block(_) | FilePart::Whole => need,
             },
         };
-        let new = || CacheSlot::Asked(Rc::downgrade(log), *file, part);
+        let new = || {
+            CacheSlot::Pending(PendingDownload {
+                log: Rc::downgrade(log),
+                file: *file,
+                part,
+            })
+        };
         self.change(|ledger| {
             Some(match ledger.request(asked, uptime(), new)? {
-                CacheSlot::Asked(..) => None,
-                CacheSlot::Done(found) => Some(found.clone()),
+                CacheSlot::Pending(_) => DownloadProgress::UnderWay,
+                CacheSlot::Done(found) => DownloadProgress::Done(found.clone()),
             })
         })
     }
 
-    /// See [`DownloadLedger::served`].
-    pub(super) fn served(self: &Rc<Self>, reader: ReaderId, key: PartKey, taken: (usize, bool)) {
-        self.change(|ledger| ledger.served(reader, key, taken, uptime()));
+    /// Records that a reader has got `bytes` of a part. `is_finished` if they were the part's last.
+    pub(super) fn record_served(
+        self: &Rc<Self>,
+        reader: ReaderId,
+        key: PartKey,
+        bytes: usize,
+        is_finished: bool,
+    ) {
+        self.change(|ledger| ledger.served(reader, key, (bytes, is_finished), uptime()));
     }
 
-    /// See [`DownloadLedger::pass`].
-    pub(super) fn pass(self: &Rc<Self>, key: PartKey) {
+    /// Allows the eviction of a part, because its reader no longer needs it.
+    pub(super) fn release(self: &Rc<Self>, key: PartKey) {
         self.change(|ledger| ledger.pass(key, uptime()));
     }
 
-    /// See [`DownloadLedger::bytes_ahead`].
+    /// How far to read ahead in each partition of a reader.
     pub(super) fn bytes_ahead(&self, reader: ReaderId) -> u64 {
         self.ledger.borrow_mut().bytes_ahead(reader, uptime()) as u64
     }
 
-    /// See [`DownloadLedger::expire`].
+    /// Releases the parts of readers that have gone, and frees idle memory. Call it regularly.
     pub(super) fn expire(self: &Rc<Self>) {
         self.change(|ledger| ledger.expire(uptime()));
     }
@@ -176,23 +227,24 @@ impl DownloadCache {
         let result = change(&mut ledger);
         let mut admitted = Vec::new();
         while let Some((_, slot)) = ledger.next_download() {
-            let CacheSlot::Asked(log, file, part) = slot else {
+            let CacheSlot::Pending(pending) = slot else {
                 unreachable!("a download begins once");
             };
-            admitted.push((Weak::clone(log), *file, *part));
+            admitted.push(pending.clone());
         }
         if ledger.bytes() != before {
             let metric = &self.bucket.metrics.tiers.cache_bytes;
             metric.set(gauge(ledger.bytes() as u64));
         }
         drop(ledger);
-        for asked in admitted {
-            spawn_in(Queue::Background, Rc::clone(self).download(asked)).detach();
+        for pending in admitted {
+            spawn_in(Queue::Background, Rc::clone(self).download(pending)).detach();
         }
         result
     }
 
-    async fn download(self: Rc<Self>, (log, file, part): (Weak<TieredLog>, Entry, FilePart)) {
+    async fn download(self: Rc<Self>, pending: PendingDownload) {
+        let PendingDownload { log, file, part } = pending;
         let key = part.key(&file);
         let Some(log) = log.upgrade() else {
             return self.change(|ledger| ledger.ended(key, None, uptime()));

@@ -1,6 +1,9 @@
-//! Lets only one of the clusters with the same id change the store. [`ClaimWatch`] has the rules.
+//! Lets only one of several clusters with the same id change the store. Such clusters arise when
+//! one is started from copied disks.
 //!
-//! Core 0 keeps the node's claim. Each core reads the outcome from the store, as other clusters do.
+//! Each running node announces itself with a **claim**, a file in the store. Core 0 maintains the
+//! node's claim, by the rules of [`ClaimWatch`]. Each core learns what it may do by listing the
+//! claims, as other clusters do.
 
 use std::cell::{Cell, RefCell};
 use std::ops::Range;
@@ -19,34 +22,38 @@ use streambus_shards::{Instant, now, sleep, timeout};
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 use streambus_tiers::{CLAIMS, claim_name, parse_claim};
 
-use super::bucket::{Bucket, FAILURE_LASTS};
+use super::bucket::{Bucket, CachedCheck, FAILURE_CACHED_FOR};
 use super::failure::{FailureCause, TierFailure};
 use super::keeper::TierKeeper;
 use super::permits::Permits;
 use super::uptime;
 
-/// How long the right to upload counts. Each deletion lists the claims anew.
+/// How long a granted right to upload is cached. The right to delete is never cached.
 const TRUSTED_FOR: Duration = Duration::from_secs(10);
-/// How long a refusal counts.
+/// How long a refusal is cached, during the first [`USUAL_WAIT`].
 const REFUSED_FOR: Duration = Duration::from_millis(100);
-/// A start takes some requests to hold the store. Operators see only a longer wait.
+/// A starting node needs a few requests to claim the store. Only a longer wait is shown to
+/// operators as a problem.
 const USUAL_WAIT: Duration = Duration::from_secs(3);
-/// A node must answer other clusters also while its own controller is away.
+/// The timeout of a command, because a node must answer other clusters even while its own
+/// controller is away.
 const CONTROLLER_WAIT: Duration = Duration::from_secs(2);
-/// A round may take twice as long as the last one, within these bounds. Otherwise one request that
-/// hangs would make the node look silent.
+/// A round of [`TierKeeper::renew_claim`] times out after twice the duration of the last round,
+/// within these bounds. Otherwise one request that hangs would make other clusters take the node
+/// for dead.
 const ROUND_WAITS: Range<Duration> = Duration::from_secs(5)..Duration::from_mins(10);
-/// About 6 MB. A node has one or two claims.
+/// The most claims in one listing, which take about 6 MB. A node has one or two claims.
 const CLAIMS_MAX: usize = 100_000;
 
 /// What a core knows of its right to upload.
 #[derive(Default)]
 pub(super) struct UploadRight {
+    /// Lets one check run at a time.
     turn: Permits,
-    /// The last result, and until when it counts.
-    last: RefCell<Option<(Instant, Result<(), TierFailure>)>>,
+    last: RefCell<Option<CachedCheck>>,
     refused_since: Cell<Option<Instant>>,
-    /// Counts the long waits. Another cluster may have uploaded during each.
+    /// Counts the refusals that lasted longer than [`USUAL_WAIT`]. Another cluster may have
+    /// uploaded during each, so leaders check their heads again in each term.
     term: Cell<u64>,
 }
 
@@ -57,7 +64,9 @@ impl UploadRight {
 
     /// Whether a recent [`Bucket::check_upload`] has succeeded.
     pub(super) fn is_granted(&self) -> bool {
-        matches!(&*self.last.borrow(), Some((until, Ok(()))) if now() < *until)
+        let last = self.last.borrow();
+        last.as_ref()
+            .is_some_and(|last| last.result.is_ok() && last.is_valid())
     }
 }
 
@@ -66,14 +75,17 @@ impl UploadRight {
 pub(super) struct NodeClaim {
     /// See [`Claim::lock`].
     pub(super) lock: Cell<u128>,
+    /// How long another cluster must be silent before its claims are removed.
     pub(super) takeover: Cell<Duration>,
     /// When the node began to need a claim.
     began: Cell<Option<Instant>>,
     trouble: RefCell<Option<PartitionTrouble>>,
 }
 
+/// Identifies the start of a node that has made this registration.
 fn start_of(node: NodeId, registration: &Registration) -> StartId {
-    // The first piece of a large registration has the inverted incarnation.
+    // A large registration is committed in pieces, and the first piece has the incarnation with its
+    // bits inverted. The lesser of the two values is the same for all pieces.
     let incarnation = registration.incarnation.min(!registration.incarnation);
     StartId {
         node: node.0,
@@ -99,16 +111,17 @@ impl Bucket {
                 let why = format!(
                     "{CLAIMS}/ has more than {CLAIMS_MAX} files; stop all clusters that use the store, and remove that folder"
                 );
-                return Err(self.report(FailureCause::Place.because(why)));
+                return Err(self.report(FailureCause::WrongStore.because(why)));
             }
             Ok(())
         };
         self.list(CLAIMS, collect).await?;
-        self.note_registered(&mut listed);
+        self.add_registered_starts(&mut listed);
         Ok(listed)
     }
 
-    fn note_registered(&self, listed: &mut ListedClaims) {
+    /// Adds to a listing the starts of nodes that this cluster has registered.
+    fn add_registered_starts(&self, listed: &mut ListedClaims) {
         listed.registered = self.image.with(|image| {
             let start = |(node, registration)| (start_of(node, registration), image.serves(node));
             image.nodes().map(start).collect()
@@ -151,11 +164,11 @@ impl Bucket {
     pub(super) async fn check_upload(&self) -> Result<(), TierFailure> {
         let right = &self.upload_right;
         let _permit = right.turn.take(1, || 1).await;
-        if let Some((until, result)) = right.last.borrow().clone()
-            && now() < until
+        if let Some(last) = right.last.borrow().clone()
+            && last.is_valid()
             && !self.image.with(is_read_only)
         {
-            return result;
+            return last.result;
         }
         let is_long = |since: Instant| since.elapsed() >= USUAL_WAIT;
         let (lasts, result) = match self.check_claims(ListedClaims::may_upload).await {
@@ -169,14 +182,16 @@ impl Bucket {
                 let since = right.refused_since.get().unwrap_or_else(now);
                 right.refused_since.set(Some(since));
                 if is_long(since) {
-                    (FAILURE_LASTS, Err(refusal))
+                    (FAILURE_CACHED_FOR, Err(refusal))
                 } else {
                     (REFUSED_FOR, Err(FailureCause::Outdated.because(refusal)))
                 }
             }
-            Err(failure) => (FAILURE_LASTS, Err(failure)),
+            Err(failure) => (FAILURE_CACHED_FOR, Err(failure)),
         };
-        right.last.replace(Some((now() + lasts, result.clone())));
+        right
+            .last
+            .replace(Some(CachedCheck::new(result.clone(), lasts)));
         result
     }
 
@@ -187,50 +202,56 @@ impl Bucket {
 }
 
 impl TierKeeper {
-    /// What health says of other clusters in the store. Only core 0 has it.
+    /// Other clusters that use the store, or `tiering.read_only`, for the health report. Only core
+    /// 0 reports these.
     pub(crate) fn claim_trouble(&self) -> Option<PartitionTrouble> {
         self.claim.trouble.borrow().clone()
     }
 
-    /// Keeps the claim of this start in the store, and answers other clusters. Runs on one core.
-    pub(super) async fn keep_claim(self: Rc<Self>) {
+    /// Keeps this node's claim in the store, and answers the claims of other clusters. Runs on core
+    /// 0.
+    pub(super) async fn maintain_claim(self: Rc<Self>) {
         let start = loop {
             let is_finalized = self.image.with(|image| image.version()) >= SIXTH_VERSION;
             match self.image.with(own_start) {
                 Some(start) if is_finalized => break start,
-                _ => sleep(FAILURE_LASTS).await,
+                _ => sleep(FAILURE_CACHED_FOR).await,
             }
         };
         let mut watch = ClaimWatch::new(start, self.claim.lock.get(), self.claim.takeover.get());
         self.claim.began.set(Some(now()));
         let mut written = None;
-        let mut patience = ROUND_WAITS.start;
+        let mut round_timeout = ROUND_WAITS.start;
         loop {
             let began = now();
             let round = Box::pin(self.renew_claim(&mut watch, &mut written));
             // After a failure, the next round tries again.
-            let pause = timeout(patience, round).await.ok().and_then(Result::ok);
-            patience = (2 * began.elapsed()).clamp(ROUND_WAITS.start, ROUND_WAITS.end);
+            let pause = timeout(round_timeout, round)
+                .await
+                .ok()
+                .and_then(Result::ok);
+            round_timeout = (2 * began.elapsed()).clamp(ROUND_WAITS.start, ROUND_WAITS.end);
             self.report_rivals(&watch);
-            sleep(pause.unwrap_or(FAILURE_LASTS)).await;
+            sleep(pause.unwrap_or(FAILURE_CACHED_FOR)).await;
         }
     }
 
-    /// Notices on each core when a wait for the store ends, also if no upload is due. The leaders
-    /// then take over what the other cluster has uploaded.
-    pub(super) async fn follow_upload_right(self: Rc<Self>) {
+    /// Checks the right to upload again while it is refused, even if no upload is due. When it is
+    /// granted, the leaders adopt what the other cluster has uploaded. Runs on each core.
+    pub(super) async fn recheck_upload_right(self: Rc<Self>) {
         let bucket = &self.tiers.bucket;
         loop {
-            sleep(FAILURE_LASTS).await;
+            sleep(FAILURE_CACHED_FOR).await;
             let is_refused = bucket.upload_right.refused_since.get().is_some();
             if is_refused || self.image.with(is_read_only) {
-                // The result stays for the next upload.
+                // The result is cached for the next upload.
                 let _ = bucket.check_upload().await;
             }
         }
     }
 
-    /// One round. Returns the time until the next.
+    /// One round: writes the node's claim if it has changed, lists all claims, and acts on them.
+    /// `written` is the claim that this node last wrote. Returns the pause before the next round.
     async fn renew_claim(
         &self,
         watch: &mut ClaimWatch,
@@ -248,21 +269,22 @@ impl TierKeeper {
         }
         let mut listed = bucket.list_claims().await?;
         if !listed.claims.contains(&own) {
-            // Another cluster has taken this node for gone, or a folder is no longer mounted.
+            // Another cluster has taken this node for dead, or the store's folder is not mounted.
             *written = None;
-            return Ok(FAILURE_LASTS);
+            return Ok(FAILURE_CACHED_FOR);
         }
-        let step = if !watch.has_newcomer(&listed) || self.catch_up().await {
-            bucket.note_registered(&mut listed);
+        // An unknown claim may be from a node of this cluster that has only just registered.
+        let step = if !watch.has_newcomer(&listed) || self.catch_up_with_metadata().await {
+            bucket.add_registered_starts(&mut listed);
             watch.observe(&listed, self.image.with(is_read_only), uptime())
         } else {
             watch.answer(&listed)
         };
         if step.gives_way {
-            self.give_way().await;
+            self.become_read_only().await;
         }
         if !step.ended.is_empty() {
-            let names = step.ended.iter().take(bucket.deleted_at_once());
+            let names = step.ended.iter().take(bucket.names_per_delete_max());
             bucket
                 .remove_claims(names.map(claim_name).collect())
                 .await?;
@@ -270,20 +292,20 @@ impl TierKeeper {
         Ok(step.pause)
     }
 
-    /// Returns whether this core has all changes of the metadata so far.
-    async fn catch_up(&self) -> bool {
+    /// Waits until this core has applied all committed metadata. Returns `false` if that fails.
+    async fn catch_up_with_metadata(&self) -> bool {
         self.image.with(|image| image.voters().is_empty())
-            || self.submit_briefly(Command::Barrier).await
+            || self.submit_with_timeout(Command::Barrier).await
     }
 
-    async fn submit_briefly(&self, command: Command) -> bool {
+    async fn submit_with_timeout(&self, command: Command) -> bool {
         let submitted = timeout(CONTROLLER_WAIT, Box::pin(self.heads.submit(command)));
         submitted.await.unwrap_or(false)
     }
 
-    /// The setting outlasts restarts, so that this cluster does not take the store over when the
-    /// other one is down for a while.
-    async fn give_way(&self) {
+    /// Sets `tiering.read_only` for this cluster. The setting outlasts restarts, so this cluster
+    /// does not take the store over when the other cluster is down for a while.
+    async fn become_read_only(&self) {
         let alteration = Alteration::Edit(vec![ConfigEdit {
             name: READ_ONLY.to_owned(),
             op: ConfigOp::Set,
@@ -291,7 +313,7 @@ impl TierKeeper {
         }]);
         let scope = ConfigScope::Cluster;
         let command = Command::AlterBrokerConfig { scope, alteration };
-        if self.submit_briefly(command).await {
+        if self.submit_with_timeout(command).await {
             tracing::error!(
                 "another running cluster with this id uses tiering.url, as after a start from copied disks; this cluster has set tiering.read_only, and uploads and deletes nothing; see ops/manual/tiered-storage.md"
             );

@@ -1,4 +1,5 @@
-//! Changes heads. The requests of a core that wait together share one entry of the metadata log.
+//! Asks the controller to change heads. The requests that wait together on a core are sent as one
+//! entry of the metadata log.
 
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
@@ -19,20 +20,22 @@ use super::keeper::TierKeeper;
 use super::log::TieredLog;
 use crate::Shard;
 
-/// Each core absorbs a delta in one step.
+/// The most requests in one command. Each core applies the resulting delta without yielding.
 const REQUESTS_MAX: usize = 128;
-/// Callers that have given up leave their requests. Beyond this many, a caller asks again later.
+/// The most requests in the queue. A caller that gives up leaves its request there. A request
+/// beyond this bound is dropped, and its caller asks again later.
 const WAITING_MAX: usize = 65_536;
 /// The pause after a request that has had no effect.
 pub(super) const ASK_AGAIN_AFTER: Duration = Duration::from_millis(100);
 
-/// See the module.
+/// The changes of heads that the leaders of one core want, in the order in which they asked.
 pub(super) struct HeadQueue {
-    /// Only its way to the controller is used.
+    /// Used only to send commands to the controller.
     shard: Weak<Shard>,
     waiting: RefCell<VecDeque<HeadRequest>>,
     /// The number of requests that have left the queue.
     sent: Cell<usize>,
+    /// Lets one caller at a time send commands.
     line: Rc<Line>,
 }
 
@@ -54,7 +57,15 @@ impl HeadQueue {
         }
     }
 
-    /// Sends a change of a head once.
+    /// Queues a change of a head, and waits until it has been sent once. The caller learns the
+    /// outcome from the head in the metadata.
+    ///
+    /// The first caller in line sends for the others too:
+    ///
+    /// 1. A queues a request, and sends it.
+    /// 2. B and C queue theirs while A waits for the controller.
+    /// 3. B gets its turn, and sends both requests in one command.
+    /// 4. C gets its turn, finds that its request was sent, and returns.
     pub(super) async fn change(
         &self,
         log: &TieredLog,
@@ -86,11 +97,13 @@ impl HeadQueue {
 }
 
 impl TierKeeper {
-    /// Moves the log start of a partition in its head, if it is tiered. The leader of `epoch` has
-    /// found that `start` is committed and durable.
+    /// Advances the log start in a partition's head to `start`, and waits until the metadata show
+    /// it. Does nothing if the partition is not tiered. The caller, as the leader of `epoch`, has
+    /// checked that the records before `start` are committed and durable.
     pub(crate) async fn trim(
         &self,
-        (key, epoch): (PartitionKey, LeaderEpoch),
+        key: PartitionKey,
+        epoch: LeaderEpoch,
         start: Offset,
         deadline: Instant,
     ) -> Result<(), ErrorCode> {

@@ -1,4 +1,5 @@
-//! The next manifest of a partition, from its first file to its commit.
+//! Builds the next manifest of a partition: uploads its files, then the manifest, and commits a
+//! head that names it.
 
 use std::cell::Ref;
 use std::collections::VecDeque;
@@ -25,6 +26,7 @@ use crate::hosted::HostedPartition;
 /// The most expired files that one manifest drops.
 const EXPIRED_MAX: usize = 1_000;
 
+/// The settings whose default, -2, stands for the topic's total retention.
 const LOCAL_RETENTION: [&str; 2] = ["local.retention.bytes", "local.retention.ms"];
 
 /// The leader of a tiered partition, in one leader epoch.
@@ -35,26 +37,50 @@ pub(super) struct TierLeader {
     pub(super) epoch: LeaderEpoch,
 }
 
-/// The upload of a file.
-struct FileWrite {
-    task: Task<Result<(), TierFailure>>,
-    /// For an object that extends the log: the manifest without it, and its place in `written`.
-    before: Option<Box<(Manifest, usize)>>,
+/// An object or a page that is ready for its upload, and its entry in the manifest.
+pub(super) struct EncodedFile {
+    pub(super) entry: Entry,
+    bytes: Vec<u8>,
 }
 
-/// See the module. After a failure, call [`ManifestDraft::give_up`].
+impl From<(Entry, Vec<u8>)> for EncodedFile {
+    fn from((entry, bytes): (Entry, Vec<u8>)) -> EncodedFile {
+        EncodedFile { entry, bytes }
+    }
+}
+
+/// The state of a draft before an object was added. The draft returns to it if the upload fails.
+struct DraftSavepoint {
+    manifest: Manifest,
+    /// The length of [`ManifestDraft::written`].
+    written_count: usize,
+}
+
+/// An upload that is under way.
+struct FileWrite {
+    task: Task<Result<(), TierFailure>>,
+    /// Set for an object that extends the log. The pages that follow the object share its
+    /// savepoint.
+    savepoint: Option<Box<DraftSavepoint>>,
+}
+
+/// A manifest that is not committed yet, with its uploads. After a failure, call
+/// [`ManifestDraft::abandon`].
 pub(super) struct ManifestDraft<'a> {
     pub(super) leader: &'a TierLeader,
     pub(super) manifest: Manifest,
     writes: VecDeque<FileWrite>,
-    /// The files that are needless without the commit, and those that are needless after it.
+    /// The new files. They are garbage if the draft is not committed.
     written: Vec<String>,
+    /// The files that the draft replaces. They are garbage once it is committed.
     replaced: Vec<String>,
-    /// Whether the manifest may be in the store. Any leader may commit it then.
+    /// Whether the manifest may be in the store. Any later leader may then adopt it, so its files
+    /// must stay.
     is_public: bool,
 }
 
 impl TierLeader {
+    /// The partition, if this core still leads it in the same leader epoch and the same era.
     pub(super) fn led(&self) -> Result<Ref<'_, HostedPartition>, TierFailure> {
         let led = self
             .keeper
@@ -69,6 +95,8 @@ impl TierLeader {
         led.ok_or_else(TierFailure::outdated)
     }
 
+    /// The topic's name, partition count and settings. A manifest stores them, so that another
+    /// cluster can create the topic again.
     pub(super) fn topic_facts(&self) -> TopicFacts {
         let facts = self.keeper.image.with(|image| {
             let topic = image.topic_by_id(self.log.key().topic)?;
@@ -99,13 +127,13 @@ impl TierLeader {
     }
 
     /// Begins the next manifest as a copy of the current one.
-    pub(super) async fn draft(&self) -> Result<ManifestDraft<'_>, TierFailure> {
+    pub(super) async fn begin_draft(&self) -> Result<ManifestDraft<'_>, TierFailure> {
         let log = &self.log;
-        log.tiers.bucket.check_place().await?;
+        log.tiers.bucket.check_ownership().await?;
         log.tiers.bucket.check_upload().await?;
         self.reconcile().await?;
         let head = log.head();
-        if head.generation > 0 && log.current().is_none() {
+        if head.generation > 0 && log.current_manifest().is_none() {
             match log.verify().await {
                 // Nobody needs a manifest whose records have expired or were deleted.
                 Err(failure) if failure.concerns_the_file() && head.is_empty() => log.sweep_later(),
@@ -121,24 +149,30 @@ impl TierLeader {
         if log.head().generation != head.generation {
             return Err(TierFailure::outdated());
         }
-        let mut manifest = log.current().as_deref().cloned().unwrap_or_default();
-        let replaced =
-            Vec::from_iter((head.generation > 0).then(|| log.folder.manifest(FileId::of(&head))));
+        let mut manifest = log
+            .current_manifest()
+            .as_deref()
+            .cloned()
+            .unwrap_or_default();
+        let mut replaced = Vec::new();
+        if head.generation > 0 {
+            replaced.push(log.folder.manifest(id));
+        }
         manifest.start_at(self.led()?.log_start());
-        Ok(self.draft_of(head.generation + 1, manifest, replaced))
+        Ok(self.new_draft(head.generation + 1, manifest, replaced))
     }
 
-    /// Begins the manifest after one that the head does not name.
-    pub(super) fn draft_after(
+    /// Begins the successor of a manifest that is in the store, but that the head does not name.
+    pub(super) fn begin_draft_after(
         &self,
         mut manifest: Manifest,
     ) -> Result<ManifestDraft<'_>, TierFailure> {
         let replaced = vec![self.log.folder.manifest(manifest.id)];
         manifest.start = manifest.start.max(self.led()?.log_start());
-        Ok(self.draft_of(manifest.id.generation + 1, manifest, replaced))
+        Ok(self.new_draft(manifest.id.generation + 1, manifest, replaced))
     }
 
-    fn draft_of(
+    fn new_draft(
         &self,
         generation: u64,
         mut manifest: Manifest,
@@ -158,6 +192,7 @@ impl TierLeader {
 }
 
 impl ManifestDraft<'_> {
+    /// A new file id, in the generation of this draft.
     pub(super) fn new_id(&self) -> FileId {
         FileId {
             random: rng_u64(),
@@ -166,54 +201,64 @@ impl ManifestDraft<'_> {
     }
 
     /// Begins to upload a file.
-    pub(super) fn write(&mut self, (file, bytes): (Entry, Vec<u8>)) {
+    pub(super) fn start_upload(&mut self, file: EncodedFile) {
+        let EncodedFile { entry, bytes } = file;
         let bucket = Rc::clone(&self.leader.log.tiers.bucket);
-        let name = self.leader.log.folder.file(&file);
+        let name = self.leader.log.folder.file(&entry);
         self.written.push(name.clone());
         let task = spawn(async move { bucket.put(&name, bytes).await });
-        self.writes.push_back(FileWrite { task, before: None });
+        self.writes.push_back(FileWrite {
+            task,
+            savepoint: None,
+        });
     }
 
-    /// Begins to upload an object after the manifest's end. If that fails, the earlier ones count.
+    /// Begins to upload an object at the manifest's end. If that upload fails, the draft keeps the
+    /// objects before it.
     pub(super) fn extend_with(
         &mut self,
         object: ObjectWriter,
-        finish: impl FnOnce(ObjectWriter) -> (Entry, Vec<u8>),
+        finish: impl FnOnce(ObjectWriter) -> EncodedFile,
     ) {
         let first = self.writes.len();
-        let before = (self.manifest.clone(), self.written.len());
+        let savepoint = DraftSavepoint {
+            manifest: self.manifest.clone(),
+            written_count: self.written.len(),
+        };
         self.manifest.pass(&object);
         self.append(finish(object));
-        self.writes[first].before = Some(Box::new(before));
+        self.writes[first].savepoint = Some(Box::new(savepoint));
     }
 
-    /// Begins to upload the last object, and the pages that it fills.
-    pub(super) fn append(&mut self, object: (Entry, Vec<u8>)) {
+    /// Adds an object as the manifest's last entry. Begins to upload the object, and any pages that
+    /// it fills.
+    pub(super) fn append(&mut self, object: EncodedFile) {
         let id = self.manifest.id;
-        let pages = self.manifest.push(object.0, || FileId {
+        let pages = self.manifest.push(object.entry, || FileId {
             random: rng_u64(),
             ..id
         });
-        [object]
-            .into_iter()
-            .chain(pages)
-            .for_each(|file| self.write(file));
+        self.start_upload(object);
+        for page in pages {
+            self.start_upload(page.into());
+        }
     }
 
+    /// Waits for all uploads, in order. If one fails, the draft returns to its last savepoint:
+    ///
+    /// 1. Objects A, B and C are under way. A succeeds, and B fails.
+    /// 2. The manifest now ends after A, and can still be committed.
+    /// 3. B and C become garbage, even if C has arrived.
     pub(super) async fn finish_writes(&mut self) -> Result<(), TierFailure> {
-        let mut before = None;
+        let mut savepoint = None;
         while let Some(write) = self.writes.pop_front() {
-            before = write.before.or(before);
+            savepoint = write.savepoint.or(savepoint);
             if let Err(failure) = write.task.await {
-                // The draft goes back to the last object that is whole.
-                if let Some((manifest, count)) = before.map(|it| *it) {
-                    self.manifest = manifest;
+                if let Some(savepoint) = savepoint {
+                    self.manifest = savepoint.manifest;
                     self.writes.clear();
-                    self.leader
-                        .log
-                        .tiers
-                        .garbage
-                        .add(self.written.split_off(count));
+                    let abandoned = self.written.split_off(savepoint.written_count);
+                    self.leader.log.tiers.garbage.add(abandoned);
                     self.leader.log.sweep_later();
                 }
                 return Err(failure);
@@ -222,7 +267,7 @@ impl ManifestDraft<'_> {
         Ok(())
     }
 
-    /// Replaces an entry with others.
+    /// Replaces the entry at index `at` with `others`. Its file is deleted after the commit.
     pub(super) fn replace(&mut self, at: usize, others: &[Entry]) {
         let old = self
             .manifest
@@ -233,16 +278,16 @@ impl ManifestDraft<'_> {
     }
 
     /// Replaces a page with its entries.
-    pub(super) async fn open_page(&mut self, at: usize) -> Result<(), TierFailure> {
+    pub(super) async fn expand_page(&mut self, at: usize) -> Result<(), TierFailure> {
         let log = &self.leader.log;
         let page = self.manifest.entries[at];
         let entries = log.until_ready(None, || log.poll_page(&page)).await?;
-        log.tiers.cache.pass(FilePart::Contents.key(&page));
+        log.tiers.cache.release(FilePart::Contents.key(&page));
         self.replace(at, &entries);
         Ok(())
     }
 
-    /// Drops some of the files before the log start.
+    /// Removes the entries before the log start, up to [`EXPIRED_MAX`] of them.
     pub(super) async fn drop_expired(&mut self) -> Result<(), TierFailure> {
         while let Some(first) = self
             .manifest
@@ -252,9 +297,10 @@ impl ManifestDraft<'_> {
             .filter(|_| self.replaced.len() < EXPIRED_MAX)
         {
             if first.is_page() {
-                match self.open_page(0).await {
+                match self.expand_page(0).await {
                     Ok(()) => continue,
-                    // Uploads go on without it. A sweep finds what it has listed.
+                    // Uploads go on although the page is lost. A sweep finds the files that it
+                    // listed.
                     Err(failure) if failure.concerns_the_file() => self.leader.log.sweep_later(),
                     Err(failure) => return Err(failure),
                 }
@@ -267,7 +313,8 @@ impl ManifestDraft<'_> {
         Ok(())
     }
 
-    /// Writes the manifest after its files, and has the head name it.
+    /// Waits for the uploads, writes the manifest, and asks the controller until the head names it.
+    /// `change` says how the new head relates to the old one.
     pub(super) async fn commit(
         &mut self,
         change: fn(TierHead) -> HeadChange,
@@ -297,13 +344,13 @@ impl ManifestDraft<'_> {
             .bucket
             .put(&log.folder.manifest(id), bytes)
             .await?;
-        // While the controller is away, a new attempt would only leave more files.
+        // Keep asking while the controller is away. A new draft would only leave more files.
         while log.head().generation < id.generation {
             self.leader.led()?;
             let change = change(self.manifest.head());
             keeper.heads.change(log, *epoch, change).await;
             if log.head().generation < id.generation {
-                let waits = FailureCause::Late.because("an upload waits for the controller");
+                let waits = FailureCause::TimedOut.because("an upload waits for the controller");
                 log.leading.problem.replace(Some(waits));
                 sleep(ASK_AGAIN_AFTER).await;
             }
@@ -312,7 +359,7 @@ impl ManifestDraft<'_> {
             return Err(TierFailure::outdated());
         }
         self.written.clear();
-        log.remember(std::mem::take(&mut self.manifest));
+        log.remember_manifest(std::mem::take(&mut self.manifest));
         log.leading.manifest_key.set((id, key));
         let is_queued = log.tiers.garbage.add(std::mem::take(&mut self.replaced));
         if !is_queued || log.leading.sweep.get() == SweepTimer::Undecided {
@@ -321,8 +368,9 @@ impl ManifestDraft<'_> {
         Ok(())
     }
 
-    /// Has the files deleted that no commit has named.
-    pub(super) fn give_up(mut self) {
+    /// Abandons the draft. Its files are deleted, unless a later leader may still adopt its
+    /// manifest. In that case, a sweep decides.
+    pub(super) fn abandon(mut self) {
         if self.written.is_empty() {
             return;
         }

@@ -7,26 +7,32 @@ use std::rc::Rc;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 
-/// In the order of the metric's labels. The last ones are no errors of the store.
+/// The kinds of failure. The first variants are in the order of the labels of the error metric.
+/// The last variants have no label, because they are not errors of the store.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum FailureCause {
+    /// The store has not answered, or has answered with an error that may pass.
     Unreachable,
+    /// A file does not exist.
     Missing,
+    /// A file does not have the bytes that were written.
     Damaged,
+    /// A file needs an encryption key that the node lacks.
     Key,
-    /// The node has no store, or not that of this cluster.
-    Place,
+    /// The node has no store, or its store is not the one of this cluster.
+    WrongStore,
     /// The leader can't read what it should upload.
     Disk,
     /// The caller does not wait any longer.
-    Late,
+    TimedOut,
     /// The leader, the head or the log start has changed.
     Outdated,
     /// The store has another history than the disks, or another cluster may hold it.
     Conflict,
 }
 
-/// Whoever meets the cause logs and counts it. Others pass it on.
+/// A failure with its message for operators. The code that detects it logs and counts it, with
+/// `Bucket::report`. Callers only pass it on.
 #[derive(Debug, Clone, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct TierFailure {
@@ -57,7 +63,7 @@ impl TierFailure {
         FailureCause::Outdated.because("the partition has changed")
     }
 
-    /// Whether another attempt will not bring the file.
+    /// Whether the file is missing or damaged, so that a retry will not help.
     pub(super) fn is_loss(&self) -> bool {
         matches!(self.cause, FailureCause::Missing | FailureCause::Damaged)
     }
@@ -68,14 +74,14 @@ impl TierFailure {
     }
 }
 
-/// Clients try again after each of these. After `OFFSET_OUT_OF_RANGE` they would skip records.
+/// Clients retry after each of these codes. After `OFFSET_OUT_OF_RANGE` they would skip records.
 impl From<TierFailure> for ErrorCode {
     fn from(failure: TierFailure) -> ErrorCode {
         if planted::on("tier-skips-what-is-missing") {
             return ErrorCode::OffsetOutOfRange;
         }
         match failure.cause {
-            FailureCause::Late => ErrorCode::RequestTimedOut,
+            FailureCause::TimedOut => ErrorCode::RequestTimedOut,
             FailureCause::Outdated => ErrorCode::OffsetNotAvailable,
             _ => ErrorCode::KafkaStorageError,
         }

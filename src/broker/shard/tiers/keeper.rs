@@ -1,5 +1,5 @@
-//! Visits each tiered replica of a core in turn, and begins what is due. It never waits for the
-//! store or the controller, so one partition holds up no other.
+//! Visits each tiered replica of a core in turn, and starts the jobs that are due. A visit never
+//! waits for the store or the controller, so no partition delays another.
 
 use std::cell::{Cell, RefCell};
 use std::rc::{Rc, Weak};
@@ -24,7 +24,7 @@ use streambus_tiers::ObjectStore;
 use super::claims::NodeClaim;
 use super::commits::HeadQueue;
 use super::draft::TierLeader;
-use super::log::TieredLog;
+use super::log::{PendingTrim, TieredLog};
 use super::permits::Permits;
 use super::reconcile::HeadCheck;
 use super::replica::TierStatus;
@@ -39,28 +39,35 @@ use crate::{CoreClock, Lifecycle, Shard, Space, gauge};
 
 /// A visit costs about a microsecond, and a fast producer fills several objects in this time.
 const VISIT_EVERY: Duration = Duration::from_millis(250);
-/// How long a leader that restarts its log waits for the producers. An election needs no store.
+/// How long a leader that restarts its log waits for the producer state in the manifest. After this
+/// time it goes on without that state, so that an election does not depend on the store.
 const PRODUCERS_WAIT: Duration = Duration::from_secs(2);
+/// The longest delay of rewrites and sweeps. See [`Tiers::clean_up_after`].
 const CLEAN_UP_AFTER: Duration = Duration::from_mins(10);
 
-/// A store counts as away once it has answered nothing for this long while a check waits.
+/// Producers stop waiting for a [`HeadCheck`] once the store has answered nothing for this long.
 const SILENCE_MAX: Duration = Duration::from_secs(3);
-/// How long a start waits for the checks, so that a fast store costs producers no retry.
+/// How long a starting node waits for its head checks. With a fast store, producers then need no
+/// retry.
 const START_WAIT_MAX: Duration = Duration::from_millis(500);
 const CHECK_POLL: Duration = Duration::from_millis(5);
 
 /// Bounds the work of all leaders of a core.
 #[derive(Default)]
 pub(super) struct LeaderPermits {
-    /// The leaders that write to the store, and the bytes of their objects.
+    /// Counts the leaders that are writing to the store.
     pub(super) writers: Permits,
+    /// Counts the bytes of the objects that those leaders hold in memory.
     pub(super) upload_bytes: Permits,
+    /// Counts the sweeps for orphaned files.
     pub(super) sweeps: Permits,
+    /// Counts the comparisons of a head with the store.
     pub(super) checks: Permits,
+    /// Counts the searches for overdue records.
     pub(super) searches: Permits,
 }
 
-/// See the module. Without a tiered topic it has no task.
+/// Runs tiered storage on one core. Its tasks start only once the cluster has a tiered topic.
 pub struct TierKeeper {
     pub(super) tiers: Rc<Tiers>,
     pub(super) image: Rc<CoreImage>,
@@ -75,14 +82,14 @@ pub struct TierKeeper {
     lanes: Rc<Lanes>,
     lifecycle: Rc<Lifecycle>,
     cuts: Rc<LogCuts>,
-    /// The conflicts at the last visit.
+    /// The partitions that were in [`HeadCheck::Conflict`] at the last visit.
     conflicts: RefCell<Option<PartitionTrouble>>,
     is_running: Cell<bool>,
     throttles_replays: Cell<bool>,
 }
 
 impl TierKeeper {
-    /// `shard` is only the way to the controller.
+    /// `shard` is used only to send commands to the controller.
     pub(crate) fn new(base: &BaseParts, cuts: &Rc<LogCuts>, shard: &Weak<Shard>) -> TierKeeper {
         TierKeeper {
             tiers: Rc::clone(&base.tiers),
@@ -104,8 +111,8 @@ impl TierKeeper {
         }
     }
 
-    /// Takes the settings and the store of the node. Without a store, each request fails. `lock` is
-    /// the identity of the lock on its data directory.
+    /// Applies the node's settings, and connects its store. Without a store, each request fails.
+    /// `lock` is the identity of the lock on the node's data directory.
     pub fn configure(
         &self,
         config: &Config,
@@ -131,12 +138,13 @@ impl TierKeeper {
         }
     }
 
-    /// What health says of the partitions that this core leads.
+    /// The led partitions whose records differ from those in the store, for the health report.
     pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         self.conflicts.borrow().clone()
     }
 
-    /// Lets the keeper run once a topic is tiered. Call this when the metadata are current.
+    /// Allows the keeper to start, and waits briefly until the leaders have checked their heads.
+    /// Call this when the metadata are current.
     pub async fn begin(self: &Rc<Self>) {
         self.tiers.has_begun.set(true);
         self.start_if_needed();
@@ -150,7 +158,10 @@ impl TierKeeper {
         }
     }
 
-    /// Call this after each delta.
+    /// Reacts to a change of the metadata. Call this after each delta.
+    ///
+    /// A manifest has its topic's settings and partition count. If those may have changed, the
+    /// leaders compare them with their manifests again.
     pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta) {
         self.start_if_needed();
         let describes_topics = |change: &Change| {
@@ -165,29 +176,28 @@ impl TierKeeper {
             let keys = self.tiers.keys.borrow();
             let logs = keys.iter();
             for log in logs.filter_map(|key| self.partitions.get(*key)?.tier.clone()) {
-                log.leading.is_described.set(false);
+                log.leading.has_current_topic.set(false);
             }
         }
     }
 
     fn start_if_needed(self: &Rc<Self>) {
         let is_needed = |image: &NodeView| !image.table::<TierFolder>().is_empty();
-        if self.image.with(is_needed)
-            && self.tiers.has_begun.get()
-            && !self.is_running.replace(true)
-        {
+        if self.image.with(is_needed) && self.tiers.has_begun.get() && !self.is_running.get() {
+            self.is_running.set(true);
             spawn_in(Queue::Background, Rc::clone(self).run()).detach();
         }
     }
 
     async fn run(self: Rc<Self>) {
         let tiers = Rc::clone(&self.tiers);
-        let _resuming = spawn(Rc::clone(&self).follow_upload_right());
+        let _resuming = spawn(Rc::clone(&self).recheck_upload_right());
         let _deleting = spawn(async move { tiers.garbage.delete_when_due(&tiers.bucket).await });
-        let _emptying = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).empty_retired()));
-        let _claiming = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).keep_claim()));
+        let _emptying =
+            (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).empty_retired_folders()));
+        let _claiming = (self.core == CoreId(0)).then(|| spawn(Rc::clone(&self).maintain_claim()));
         let contention = CpuContention::of_this_thread().filter(|_| self.throttles_replays.get());
-        let _pacing = contention.map(|it| spawn(Rc::clone(&self).pace_replays(it)));
+        let _pacing = contention.map(|it| spawn(Rc::clone(&self).throttle_replays(it)));
         while !self.lifecycle.is_stopping() {
             self.visit_all().await;
             self.tiers.cache.expire();
@@ -195,19 +205,21 @@ impl TierKeeper {
         }
     }
 
-    /// Slows this core's downloads while any core that takes records waits for its CPU.
-    async fn pace_replays(self: Rc<Self>, mut contention: CpuContention) {
+    /// Slows this core's downloads while any core that appends records has to wait for its CPU. A
+    /// replay is a consumer's read of old records from the store.
+    async fn throttle_replays(self: Rc<Self>, mut contention: CpuContention) {
         let bucket = &self.tiers.bucket;
         let mut rate = ReplayRate::default();
         loop {
             let began = now();
-            let before = [bucket.downloaded_bytes(), self.appended_bytes()];
+            let downloaded_before = bucket.downloaded_bytes();
+            let appended_before = self.appended_bytes();
             sleep(VISIT_EVERY).await;
             let period = began.elapsed();
             let ms = u64::try_from(period.as_millis()).unwrap_or(u64::MAX);
             let per_second = |bytes: u64| bytes * 1_000 / ms.max(1);
-            let downloaded = per_second(bucket.downloaded_bytes() - before[0]);
-            let appended = per_second(self.appended_bytes().saturating_sub(before[1]));
+            let downloaded = per_second(bucket.downloaded_bytes() - downloaded_before);
+            let appended = per_second(self.appended_bytes().saturating_sub(appended_before));
             if ReplayRate::is_crowded(contention.waited(), period) && appended > 0 {
                 contention.report();
             }
@@ -216,30 +228,35 @@ impl TierKeeper {
         }
     }
 
-    /// What the core has appended. Committed offsets do not count: a replay writes them itself.
+    /// The bytes that this core has appended, except to `__consumer_offsets`. A replaying consumer
+    /// commits offsets, and must not be throttled for its own commits.
     fn appended_bytes(&self) -> u64 {
         let all = self.lanes.working();
         let all: u64 = all.map(|(_, lane)| lane.stats().appended_bytes).sum();
         let name = InternalTopic::OFFSETS.name();
         let offsets = self.image.with(|image| Some(image.topic(name)?.id));
         let keys = offsets.into_iter().flat_map(|id| self.image.keys_of(id));
-        let own = keys.filter_map(|key| Some(self.partitions.get(key)?.lane().appended_bytes(key)));
-        all.saturating_sub(own.sum())
+        let of_offsets =
+            keys.filter_map(|key| Some(self.partitions.get(key)?.lane().appended_bytes(key)));
+        all.saturating_sub(of_offsets.sum())
     }
 
+    /// Visits each tiered replica, and updates the metrics and the health report.
     async fn visit_all(self: &Rc<Self>) {
         let keys: Vec<PartitionKey> = self.tiers.keys.borrow().iter().copied().collect();
         let mut all = TierStatus::default();
         let mut stalled = 0_u32;
         let mut conflicts = Vec::new();
         for key in keys {
-            if let Some(one) = self.visit(key) {
-                conflicts.extend((one.state == "conflict").then_some(key));
-                all.local_bytes += one.local_bytes;
-                all.remote_bytes += one.remote_bytes;
-                all.waiting_bytes += one.waiting_bytes;
-                all.waited = all.waited.max(one.waited);
-                stalled += u32::from(one.is_stalled);
+            if let Some(status) = self.visit(key) {
+                if status.state == "conflict" {
+                    conflicts.push(key);
+                }
+                all.local_bytes += status.local_bytes;
+                all.remote_bytes += status.remote_bytes;
+                all.waiting_bytes += status.waiting_bytes;
+                all.waited = all.waited.max(status.waited);
+                stalled += u32::from(status.is_stalled);
             } else {
                 self.tiers.keys.borrow_mut().remove(&key);
             }
@@ -259,7 +276,8 @@ impl TierKeeper {
         self.conflicts.replace(trouble);
     }
 
-    /// `None` if the partition is not tiered here.
+    /// Frees a replica's uploaded records, starts its due jobs, and returns its status. `None` if
+    /// this core no longer has a tiered replica of the partition.
     fn visit(self: &Rc<Self>, key: PartitionKey) -> Option<TierStatus> {
         let mut hosted = self.partitions.get_mut(key)?;
         let log = hosted.tier.clone()?;
@@ -267,8 +285,8 @@ impl TierKeeper {
             let restart = || Rc::clone(self).restart_log(Rc::clone(&log));
             log.start_job(TierJob::Restart, restart);
         }
-        if log.check() == HeadCheck::Awaited && !is_check_awaited(&log, &hosted) {
-            log.set_check(HeadCheck::Deferred);
+        if log.head_check() == HeadCheck::Awaited && !is_check_awaited(&log, &hosted) {
+            log.set_head_check(HeadCheck::Deferred);
         }
         if !hosted.is_being_cut() && !hosted.is_behind_tier {
             hosted.follow_trim(key);
@@ -290,7 +308,8 @@ impl TierKeeper {
         Some(self.image.with(|image| hosted.tier_status(key, image)))
     }
 
-    /// Lets the log of a leader begin anew where the uploaded records end.
+    /// Empties the log of a leader that lacks uploaded records, and restarts the log at the end of
+    /// the uploaded records.
     async fn restart_log(self: Rc<Self>, log: Rc<TieredLog>) {
         let key = log.key();
         let mut stored = None;
@@ -306,7 +325,9 @@ impl TierKeeper {
                 offset = end.0,
                 "the leader's log lacks uploaded records; it goes on after them"
             );
-            let producers = stored.filter(|(at, _)| *at == end).unwrap_or_default().1;
+            let (_, producers) = stored
+                .filter(|(stored_end, _)| *stored_end == end)
+                .unwrap_or_default();
             self.cuts.restart_at(&mut hosted, key, end, producers);
         }
     }
@@ -316,32 +337,33 @@ impl TierLeader {
     fn start_due_jobs(&self, led: &HostedPartition) {
         let log = &self.log;
         let leading = &self.log.leading;
+        // While tiering is being turned off, this is the next change of the head.
         let exit = match self.keeper.image.with(|it| led.tier_exit(log.key(), it)) {
             // A restored head may be wrong about what the store has.
-            _ if matches!(log.check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,
+            _ if matches!(log.head_check(), HeadCheck::Conflict(_)) || led.awaits_store() => None,
             Some(TierExit::Trim(start)) => Some(HeadChange::Trim(start)),
             Some(TierExit::Release) => Some(HeadChange::release()),
             Some(TierExit::Unheard(_) | TierExit::Late(..)) | None => None,
         };
         if let Some(change) = exit {
-            log.start_job(TierJob::Exit, || self.clone().ask_once(change));
+            log.start_job(TierJob::Exit, || self.clone().submit_head_change(change));
         }
         if leading.jobs.borrow().may_begin(TierJob::Write, uptime()) {
             if self.has_work(led) {
                 log.start_job(TierJob::Write, || self.clone().write_all_due());
             } else {
-                log.note_write(Ok(()));
+                log.record_write_result(Ok(()));
             }
         }
-        if let Some((epoch, start)) = leading.expired.take() {
+        if let Some(PendingTrim { epoch, start }) = leading.pending_trim.take() {
             let leader = TierLeader {
                 epoch,
                 ..self.clone()
             };
             // After a failure, the next round of retention finds the records again.
-            spawn(leader.ask_once(HeadChange::Trim(start))).detach();
+            spawn(leader.submit_head_change(HeadChange::Trim(start))).detach();
         }
-        if let Some(limit_ms) = leading.overdue_by.take() {
+        if let Some(limit_ms) = leading.overdue_limit_ms.take() {
             log.start_job(TierJob::Expire, || self.clone().expire_overdue(limit_ms));
         }
         if leading.sweep.get().is_due(uptime()) && self.is_reconciled() {
@@ -349,7 +371,8 @@ impl TierLeader {
         }
     }
 
-    async fn ask_once(self, change: HeadChange) {
+    /// Asks the controller for a change of the head, without a retry.
+    async fn submit_head_change(self, change: HeadChange) {
         self.keeper
             .heads
             .change(&self.log, self.epoch, change)
@@ -357,15 +380,15 @@ impl TierLeader {
     }
 }
 
-/// Whether producers should still wait for the check of a head. Taking records earlier loses none:
-/// it only risks a conflict.
+/// Whether producers should still wait for the check of a head, and records since when they wait.
+/// Accepting records before the check loses none of them. It only risks a conflict.
 fn is_check_awaited(log: &TieredLog, hosted: &HostedPartition) -> bool {
     let awaited_since = &log.leading.awaited_since;
     if !hosted.is_led() {
         awaited_since.set(None);
-        // A record of the present epoch shows that its leader does not wait either.
-        let last = || hosted.tail_at(log.key(), hosted.partition.log_end()).epoch;
-        return !hosted.is_replicating() || last() != Some(hosted.role().epoch());
+        // If a follower has a record of the current epoch, its leader has stopped waiting.
+        let last_epoch = || hosted.tail_at(log.key(), hosted.partition.log_end()).epoch;
+        return !hosted.is_replicating() || last_epoch() != Some(hosted.role().epoch());
     }
     let since = awaited_since.get().unwrap_or_else(now);
     awaited_since.set(Some(since));
@@ -376,7 +399,8 @@ fn is_check_awaited(log: &TieredLog, hosted: &HostedPartition) -> bool {
         && !log.leading.jobs.borrow().keeps_failing()
 }
 
-/// Other replicas have had their chance to lead with more.
+/// Whether a leader must restart its log after the uploaded records. It waits until it may lead,
+/// because another replica with a longer log may be elected before that.
 fn must_restart(hosted: &HostedPartition) -> bool {
     hosted.is_behind_tier && hosted.may_lead() && !hosted.is_being_cut()
 }

@@ -15,54 +15,66 @@ use streambus_shards::sync::Notify;
 use streambus_shards::{Instant, now, rng_u64, spawn, timeout};
 use streambus_tiers::{FileId, Manifest, PartitionFolder, TopicFolder};
 
-use super::bucket::{FAILURE_LASTS, PROBLEM_SHOWN_FOR};
+use super::bucket::{FAILURE_CACHED_FOR, PROBLEM_SHOWN_FOR};
 use super::cache::PartKey;
 use super::failure::{FailureCause, TierFailure};
 use super::reading::FinishedSearch;
 use super::reconcile::HeadCheck;
 use super::{Tiers, uptime};
 
-/// How often a reader asks without a wake-up. That keeps its download in the queue.
+/// How often a waiting reader repeats its request if nothing wakes it. The cache drops a queued
+/// download that nobody asks for.
 const ASK_EVERY: Duration = Duration::from_millis(250);
-/// The failed downloads that a replica remembers.
+/// The most failed downloads that a replica remembers.
 const FAILURES_MAX: usize = 64;
 
-/// A result that may wait for a download.
+/// A result, or `Pending` while a download is under way. No waker is registered: see
+/// [`TieredLog::until_ready`].
 pub(super) type Polled<T> = Poll<Result<T, TierFailure>>;
 
-/// What the settings of a topic say of its uploads.
+/// Whether the settings of a topic allow uploads.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum UploadMode {
     #[default]
     On,
+    /// `remote.log.copy.disable` is set.
     Paused,
     /// Tiering is turned off, and a replica may still need the store.
     Leaving,
 }
 
-/// What a replica needs when it leads.
+/// A new log start that retention has found, and that the keeper has yet to submit.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct PendingTrim {
+    /// The leader epoch in which retention ran. It comes first, so that a later epoch wins.
+    pub(super) epoch: LeaderEpoch,
+    pub(super) start: Offset,
+}
+
+/// The state that a tiered replica uses only while it leads.
 #[derive(Default)]
 pub(super) struct LeaderState {
     pub(super) jobs: RefCell<TierJobs>,
     pub(super) uploads: RefCell<UploadTimer>,
-    /// The end of the records that `remote.copy.lag.*` lets go, if that delays any.
-    pub(super) ripe_end: Cell<Option<Offset>>,
+    /// The end of the records that are old enough to upload under `remote.copy.lag.*`. `None` if no
+    /// lag applies.
+    pub(super) uploadable_end: Cell<Option<Offset>>,
     pub(super) first_object: RefCell<FirstObject>,
     pub(super) sweep: Cell<SweepTimer>,
-    /// The leader epoch and the term of the right to upload in which the head was compared with
-    /// the store.
+    /// The leader epoch and the `UploadRight::term` in which the head was last compared with the
+    /// store.
     pub(super) reconciled_in: Cell<Option<(LeaderEpoch, u64)>>,
-    /// Since when producers wait for that.
+    /// Since when producers have waited for the comparison of the head with the store.
     pub(super) awaited_since: Cell<Option<Instant>>,
-    /// Whether the topic is known to be as the manifest describes it.
-    pub(super) is_described: Cell<bool>,
-    /// A manifest, and the key that it needs.
+    /// Whether the manifest is known to have the topic's current settings and partition count.
+    pub(super) has_current_topic: Cell<bool>,
+    /// The id of a manifest, and the encryption key that it was written with.
     pub(super) manifest_key: Cell<(FileId, Option<u64>)>,
-    /// The log start that retention has found, with its leader epoch.
-    pub(super) expired: Cell<Option<(LeaderEpoch, Offset)>>,
-    /// The `retention.ms` by which the first object may have overdue records.
-    pub(super) overdue_by: Cell<Option<u64>>,
-    /// Why the last write has failed, or why the present one waits.
+    pub(super) pending_trim: Cell<Option<PendingTrim>>,
+    /// The topic's `retention.ms`, if the keeper should search the first object for overdue
+    /// records.
+    pub(super) overdue_limit_ms: Cell<Option<u64>>,
+    /// Why the last write has failed, or why the current write waits.
     pub(super) problem: RefCell<Option<TierFailure>>,
 }
 
@@ -70,28 +82,34 @@ pub(super) struct LeaderState {
 struct FailedDownload {
     failure: TierFailure,
     at: Instant,
-    /// The end of its file.
+    /// The offset after the records of the file.
     end: Offset,
     /// When the next attempt began.
-    retried: Option<Instant>,
+    retry_began_at: Option<Instant>,
 }
 
-/// See the module. It belongs to one era of the topic.
+/// The uploaded part of one replica's log: its head, its manifest, and its failed downloads. A new
+/// era of the topic gets a new `TieredLog`.
 pub(crate) struct TieredLog {
     pub(super) tiers: Rc<Tiers>,
     pub(super) folder: PartitionFolder,
     head: Cell<TierHead>,
-    /// The newest known manifest, without its producers. Never before the first generation.
+    /// The newest known manifest, without its producer state. Manifests before the head's
+    /// `first_generation` belong to another history, and are not kept.
     manifest: RefCell<Option<Rc<Manifest>>>,
-    /// The end of the last manifest that this node has read from the store.
+    /// The end offset of the last manifest that this node has read from the store. The replica
+    /// frees no records beyond it.
     verified_end: Cell<Offset>,
     /// The local records before this offset are damaged or may differ, so the store serves them.
     distrusted_end: Cell<Offset>,
-    /// A head from the disk may be an older copy.
+    /// Whether the head was compared with the store. After a restore of the disks, the head may be
+    /// older than the uploads.
     check: Cell<HeadCheck>,
-    is_loading: Cell<bool>,
-    /// `None` stands for the manifest.
+    /// Whether a download of the manifest is under way.
+    is_verifying: Cell<bool>,
+    /// The failed downloads, by the part of a file. The key `None` stands for the manifest.
     failures: RefCell<BTreeMap<Option<PartKey>, FailedDownload>>,
+    /// Notified when any download of this partition ends.
     downloaded: Notify,
     pub(super) last_search: Cell<Option<FinishedSearch>>,
     pub(super) mode: Cell<UploadMode>,
@@ -117,7 +135,7 @@ impl TieredLog {
             } else {
                 HeadCheck::Awaited
             }),
-            is_loading: Cell::new(false),
+            is_verifying: Cell::new(false),
             failures: RefCell::default(),
             downloaded: Notify::new(),
             last_search: Cell::default(),
@@ -137,11 +155,13 @@ impl TieredLog {
         self.head.get()
     }
 
+    /// Takes over the head from the metadata. If the head begins another history, as after a
+    /// failback or a restore, this forgets what was known of the earlier history.
     pub(super) fn set_head(&self, head: TierHead) {
         let old = self.head.replace(head);
         if old.generation != head.generation && self.tiers.has_begun.get() {
-            // Only a leader that has looked at the store writes a manifest.
-            self.set_check(HeadCheck::Done);
+            // A leader writes a manifest only after it has compared its head with the store.
+            self.set_head_check(HeadCheck::Done);
         }
         if old.first_generation != head.first_generation {
             self.manifest.take();
@@ -156,19 +176,19 @@ impl TieredLog {
         }
     }
 
-    pub(super) fn check(&self) -> HeadCheck {
+    pub(super) fn head_check(&self) -> HeadCheck {
         self.check.get()
     }
 
     pub(super) fn is_unchecked(&self) -> bool {
-        self.check() != HeadCheck::Done
+        self.head_check() != HeadCheck::Done
     }
 
-    /// Returns the former state.
-    pub(super) fn set_check(&self, check: HeadCheck) -> HeadCheck {
+    /// Sets the state of the head's check, and returns the previous state.
+    pub(super) fn set_head_check(&self, check: HeadCheck) -> HeadCheck {
         self.leading.awaited_since.set(None);
         if check == HeadCheck::Done && self.is_unchecked() {
-            // It may be that of another history.
+            // A manifest that is newer than the checked head may belong to another history.
             let generation = self.head().generation;
             let mut known = self.manifest.borrow_mut();
             known.take_if(|it| it.id.generation > generation);
@@ -176,7 +196,7 @@ impl TieredLog {
         self.check.replace(check)
     }
 
-    /// Has the store serve all that it has.
+    /// Serves all uploaded records from the store from now on, even those that the disk has.
     pub(crate) fn distrust_the_disk(&self) {
         self.distrusted_end.set(self.head().end);
     }
@@ -190,21 +210,22 @@ impl TieredLog {
     }
 
     /// The newest known manifest. The head may name a later one.
-    pub(super) fn known(&self) -> Option<Rc<Manifest>> {
+    pub(super) fn known_manifest(&self) -> Option<Rc<Manifest>> {
         self.manifest.borrow().clone()
     }
 
-    /// The manifest that the head names, if it is here.
-    pub(super) fn current(&self) -> Option<Rc<Manifest>> {
-        self.known()
+    /// The manifest that the head names, if it is in memory.
+    pub(super) fn current_manifest(&self) -> Option<Rc<Manifest>> {
+        self.known_manifest()
             .filter(|known| known.id == FileId::of(&self.head()))
     }
 
-    /// Remembers a manifest that a head has named. Returns its producers.
-    pub(super) fn remember(&self, mut manifest: Manifest) -> Vec<u8> {
+    /// Keeps a manifest in memory, unless a newer one is known. Returns its encoded producer state,
+    /// which is not kept.
+    pub(super) fn remember_manifest(&self, mut manifest: Manifest) -> Vec<u8> {
         let producers = std::mem::take(&mut manifest.producers);
         let oldest = self
-            .known()
+            .known_manifest()
             .map_or(self.head().first_generation, |known| known.id.generation);
         if manifest.id.generation >= oldest {
             self.manifest.replace(Some(Rc::new(manifest)));
@@ -212,7 +233,8 @@ impl TieredLog {
         producers
     }
 
-    /// Reads the manifest from the store. Returns its end, and the producers there.
+    /// Reads the head's manifest from the store, which proves that this node can reach the uploads.
+    /// Returns the manifest's end offset, and the encoded producer state at that offset.
     pub(crate) async fn verify(&self) -> Result<(Offset, Vec<u8>), TierFailure> {
         let bucket = &self.tiers.bucket;
         let manifest = bucket
@@ -225,53 +247,58 @@ impl TieredLog {
             return Err(TierFailure::outdated());
         }
         self.verified_end.update(|end| end.max(manifest.end));
-        // Older metadata give out the ids of an adopted manifest's producers again.
+        // The first manifest of a history may have been adopted after a restore. The restored
+        // metadata assign its producer ids again, so its producer state must not be used.
         let has_own_ids = manifest.id.generation > self.head().first_generation;
         let end = manifest.end;
-        let producers = self.remember(manifest);
+        let producers = self.remember_manifest(manifest);
         Ok((end, if has_own_ids { producers } else { Vec::new() }))
     }
 
-    /// Has [`TieredLog::verify`] run, unless it has failed within `pause`.
-    pub(super) fn load(self: &Rc<Self>, pause: Duration) {
+    /// Runs [`TieredLog::verify`] in a task, unless it is running or has failed within `pause`.
+    pub(super) fn start_verify(self: &Rc<Self>, pause: Duration) {
         let failed = self.failures.borrow().get(&None).map(|it| it.at);
-        if failed.is_some_and(|at| at.elapsed() < pause) || self.is_loading.replace(true) {
+        if failed.is_some_and(|at| at.elapsed() < pause) || self.is_verifying.get() {
             return;
         }
+        self.is_verifying.set(true);
         let log = Rc::clone(self);
         spawn(async move {
             let failure = log.verify().await.err();
             let failure = failure.filter(|it| it.cause != FailureCause::Outdated);
             log.download_ended(None, log.head().end, failure.as_ref());
-            log.is_loading.set(false);
+            log.is_verifying.set(false);
         })
         .detach();
     }
 
-    /// A manifest that ends after `offset`. An older one serves while the current one loads.
+    /// A manifest that ends after `offset`. An older manifest serves while the current one loads.
     pub(super) fn poll_manifest(self: &Rc<Self>, offset: Offset) -> Polled<Rc<Manifest>> {
-        // The metadata are an older copy, and the leader has yet to look at the store.
+        // The metadata are an older copy, and the leader has yet to compare them with the store.
         if offset >= self.head().end {
             return Poll::Ready(Err(TierFailure::outdated()));
         }
-        if self.current().is_none() {
-            self.load(FAILURE_LASTS);
+        if self.current_manifest().is_none() {
+            self.start_verify(FAILURE_CACHED_FOR);
         }
-        match self.known().filter(|known| offset < known.end) {
+        match self.known_manifest().filter(|known| offset < known.end) {
             Some(known) => Poll::Ready(Ok(known)),
             None => self.poll_download(None, || None),
         }
     }
 
-    /// The result of `request`, or the recent failure of its download. A retry that takes long
-    /// counts as failed until it ends, or the readers of a silent store would see no error.
+    /// The result of `request`, or the recent failure of the download of `part`.
+    ///
+    /// A failure is the answer for [`FAILURE_CACHED_FOR`]. Then `request` retries, and the result
+    /// is pending. If the retry takes that long too, the old failure is the answer again. Otherwise
+    /// the readers of a store that does not answer would see no error.
     pub(super) fn poll_download<T>(
         &self,
         part: Option<PartKey>,
         request: impl FnOnce() -> Option<T>,
     ) -> Polled<T> {
         let failed = self.failures.borrow().get(&part).map(|it| it.at);
-        let is_recent = failed.is_some_and(|at| at.elapsed() < FAILURE_LASTS);
+        let is_recent = failed.is_some_and(|at| at.elapsed() < FAILURE_CACHED_FOR);
         if !is_recent && let Some(found) = request() {
             return Poll::Ready(Ok(found));
         }
@@ -279,7 +306,11 @@ impl TieredLog {
         let Some(failed) = failures.get_mut(&part) else {
             return Poll::Pending;
         };
-        if is_recent || failed.retried.get_or_insert_with(now).elapsed() >= FAILURE_LASTS {
+        if is_recent {
+            return Poll::Ready(Err(failed.failure.clone()));
+        }
+        let retry_began = *failed.retry_began_at.get_or_insert_with(now);
+        if retry_began.elapsed() >= FAILURE_CACHED_FOR {
             return Poll::Ready(Err(failed.failure.clone()));
         }
         Poll::Pending
@@ -298,7 +329,8 @@ impl TieredLog {
         kept.max_by_key(|it| it.at).map(|it| it.failure.clone())
     }
 
-    /// A download from the file with this end is over. `None` stands for the manifest.
+    /// Records the outcome of a download, and wakes the readers. `part` is `None` for the manifest.
+    /// `end` is the offset after the records of the file.
     pub(super) fn download_ended(
         &self,
         part: Option<PartKey>,
@@ -311,22 +343,23 @@ impl TieredLog {
                 failures.pop_last();
             }
             let at = now();
-            let retried = None;
+            let retry_began_at = None;
             let failed = FailedDownload {
                 failure,
                 at,
                 end,
-                retried,
+                retry_began_at,
             };
             failures.insert(part, failed);
         } else {
+            // Any success also shows that the store is reachable again.
             failures
                 .retain(|key, it| *key != part && it.failure.cause != FailureCause::Unreachable);
         }
         self.downloaded.notify_all();
     }
 
-    /// Runs a job in a task of its own, unless one of its kind runs or pauses.
+    /// Runs a job in a task of its own, unless a job of that kind is running or backing off.
     pub(super) fn start_job<F: Future<Output = ()> + 'static>(
         self: &Rc<Self>,
         job: TierJob,
@@ -343,8 +376,8 @@ impl TieredLog {
         }
     }
 
-    /// Notes how a write to the store has ended.
-    pub(super) fn note_write(&self, result: Result<(), TierFailure>) {
+    /// Records how a write to the store has ended. After a failure, the next write backs off.
+    pub(super) fn record_write_result(&self, result: Result<(), TierFailure>) {
         let failure = result.err().filter(|it| it.cause != FailureCause::Outdated);
         let mut jobs = self.leading.jobs.borrow_mut();
         match failure {
@@ -354,7 +387,7 @@ impl TieredLog {
         self.leading.problem.replace(failure);
     }
 
-    /// A failure may have left files in the store.
+    /// Schedules a sweep, because a failure may have left unused files in the store.
     pub(super) fn sweep_later(&self) {
         let at = uptime() + self.tiers.clean_up_after.get();
         self.leading.sweep.update(|timer| timer.due_by(at));
@@ -373,7 +406,7 @@ impl TieredLog {
             }
             let left = deadline.map_or(ASK_EVERY, |deadline| deadline.since(now()));
             if left.is_zero() {
-                return Err(FailureCause::Late.because("the store is slow"));
+                return Err(FailureCause::TimedOut.because("the store is slow"));
             }
             // The loop asks again either way.
             let _ = timeout(left.min(ASK_EVERY), downloaded).await;

@@ -1,20 +1,35 @@
 //! Tiered storage on one core. [`streambus_tiers`] describes the files, and
 //! [`streambus_rules::tiers`] decides what is due.
 //!
-//! The order is: object, manifest, head, and only then local deletion. So the log start of a lane
-//! and of the rules is the **local start**. Clients see `HostedPartition::log_start`.
+//! Terms, beyond those of the files:
+//!
+//! * The **head** of a partition is its entry in the cluster's metadata. It names the current
+//!   manifest, and has the offsets of the uploaded records.
+//! * The **local start** is the first offset on a replica's disk, Kafka's local log start offset. A
+//!   lane and the partition's rules call it their log start. Clients see
+//!   `HostedPartition::log_start`, which covers both tiers.
+//! * A replica **frees** records when it removes them from its disk, while the store keeps them.
+//! * The **era** of a topic changes each time that tiering is turned on. Each era has its own
+//!   folder in the store.
+//!
+//! Records move in this order, so that a crash at any point loses none:
+//!
+//! 1. The leader uploads objects with the records.
+//! 2. The leader uploads a manifest that lists the objects.
+//! 3. The controller commits a head that names the manifest.
+//! 4. Each replica frees its local copy.
 //!
 //! | To find out | Look in |
 //! |---|---|
 //! | how the store is called | `bucket`, `failure`, `permits` |
-//! | whether it is the right one | `marker` |
+//! | whether the store belongs to this cluster | `marker` |
 //! | whether a copy of this cluster uses it | `claims` |
 //! | what a replica knows of the store | `log`, `replica` |
 //! | how records are downloaded | `reading`, `cache` |
-//! | how work begins, and what a replica frees | `keeper`, `retention` |
+//! | how jobs start, and what a replica frees | `keeper`, `retention` |
 //! | what follows a restore of the disks | `reconcile` |
 //! | how a leader uploads | `upload`, `draft`, `commits` |
-//! | how it erases deleted records, and cuts for a failback | `rewrite` |
+//! | how a leader erases deleted records, and truncates for a failback | `rewrite` |
 //! | how files are deleted | `garbage`, `sweep` |
 
 mod bucket;
@@ -55,7 +70,8 @@ pub(super) use log::TieredLog;
 pub(super) use reading::{SHARE_GROUPS, TierAsk, TieredBatches};
 pub use replica::TierStatus;
 
-/// What the tiered replicas of a core share. Unlike the [`TierKeeper`], it refers to none of them.
+/// What the tiered replicas of a core share. Unlike the [`TierKeeper`], this type does not refer to
+/// the replicas, so each replica can hold it.
 pub(super) struct Tiers {
     bucket: Rc<Bucket>,
     cache: Rc<DownloadCache>,
@@ -63,9 +79,11 @@ pub(super) struct Tiers {
     limits: Cell<UploadLimits>,
     /// Rewrites and sweeps wait this long, so that one serves many deletions or failures.
     clean_up_after: Cell<Duration>,
-    /// The tiered replicas, and some that no longer are.
+    /// The tiered replicas of this core. The keeper removes those that are no longer tiered when it
+    /// visits them.
     keys: RefCell<BTreeSet<PartitionKey>>,
-    /// Whether the cluster has accepted this start of the node.
+    /// Whether [`TierKeeper::begin`] was called: the cluster has accepted this start of the node,
+    /// so the metadata are current.
     has_begun: Cell<bool>,
 }
 
@@ -84,7 +102,7 @@ impl Tiers {
     }
 }
 
-/// The present, for the rules.
+/// The current time, in the form that the rules take.
 fn uptime() -> Duration {
     now().since_start()
 }

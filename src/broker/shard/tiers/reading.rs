@@ -1,5 +1,7 @@
-//! Finds records in the store. A `poll_` function goes as far as the cache reaches, and asks for
-//! the next download. So one fetch waits for many partitions at once, or for none.
+//! Finds and reads records in the store.
+//!
+//! A `poll_` function never waits. It goes as far as the cached parts reach, requests the next
+//! download, and returns `Pending`. So one fetch can wait for many partitions at once, or for none.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -13,17 +15,17 @@ use streambus_shards::{Buf, Instant, yield_if_needed};
 use streambus_storage::{Batches, Lane, TimestampHit};
 use streambus_tiers::{Block, Entry, FileId, Manifest, ObjectIndex};
 
-use super::cache::{Downloaded, FilePart, PartKey};
+use super::cache::{DownloadProgress, Downloaded, FilePart, PartKey, Requester};
 use super::log::{Polled, TieredLog};
 
-/// Every timestamp is this one or later.
+/// The least timestamp. A search for it matches every record.
 pub(super) const ANY_TIME: i64 = i64::MIN;
-/// The most blocks of one read, which is one step of the core.
+/// The most blocks of one read, which runs without yielding.
 const BLOCKS_MAX: usize = 32;
 /// The most downloads ahead of a reader in one partition.
 const AHEAD_MAX: usize = 64;
 
-/// The readers that are no connections.
+/// The ids of the broker's own readers. All other ids belong to connections.
 pub(super) const UPKEEP: ReaderId = ReaderId(1);
 const SEARCHES: ReaderId = ReaderId(2);
 pub(crate) const SHARE_GROUPS: ReaderId = ReaderId(3);
@@ -33,7 +35,7 @@ pub(crate) const SHARE_GROUPS: ReaderId = ReaderId(3);
 pub(crate) struct TierAsk {
     pub(crate) reader: ReaderId,
     pub(crate) bytes_max: usize,
-    /// Whether the first batch may exceed that.
+    /// Whether the first batch may exceed `bytes_max`.
     pub(crate) whole_first: bool,
 }
 
@@ -47,11 +49,18 @@ impl TierAsk {
     }
 }
 
-/// The result of a read. Without batches, the next offset is where the search should go on.
+/// The result of a read. If it has no batches, `next_offset` is where the reader should continue.
 #[derive(Default)]
 pub(crate) struct TieredBatches {
     pub(crate) batches: Batches,
     pub(crate) aborted: Vec<AbortedTransaction>,
+}
+
+/// The index of an object in memory.
+pub(super) struct LoadedIndex {
+    pub(super) index: Rc<ObjectIndex>,
+    /// All bytes of the object, if it is so small that it was downloaded whole.
+    whole: Option<Buf>,
 }
 
 /// A block in memory.
@@ -60,12 +69,16 @@ pub(super) struct LoadedBlock {
     index: Rc<ObjectIndex>,
     pub(super) block: Block,
     pub(super) bytes: Buf,
-    /// The download that has it, and the offset after that.
-    source: (PartKey, Offset),
+    /// The download that has the block: the block alone, or its whole object.
+    download: PartKey,
+    /// The offset after the records of that download.
+    download_end: Offset,
 }
 
-/// The last search by time that has found a record. A client that asks for many partitions repeats
-/// all of them if one is late, and their blocks need not fit into the cache together.
+/// The last search by timestamp that has found a record.
+///
+/// A client repeats its whole `ListOffsets` request if one partition times out. The blocks of all
+/// its partitions may not fit into the cache together, so finished searches must not start over.
 #[derive(Clone, Copy)]
 pub(super) struct FinishedSearch {
     manifest: FileId,
@@ -75,7 +88,7 @@ pub(super) struct FinishedSearch {
 }
 
 impl FinishedSearch {
-    /// Whether a search from there, for that time, has the same result.
+    /// Whether a search that begins at `from`, for `time_ms`, would find the same record.
     fn answers(&self, manifest: FileId, from: Offset, time_ms: i64) -> bool {
         self.manifest == manifest
             && (self.from..=self.hit.offset).contains(&from)
@@ -83,47 +96,57 @@ impl FinishedSearch {
     }
 }
 
-type Asker = (ReaderId, DownloadNeed);
-
 impl TieredLog {
     fn poll_part(
         self: &Rc<Self>,
         file: &Entry,
         part: FilePart,
-        asker: Asker,
+        requester: Requester,
     ) -> Polled<Downloaded> {
         self.poll_download(Some(part.key(file)), || {
-            self.tiers.cache.request(self, (file, part), asker)?
+            match self.tiers.cache.request(self, file, part, requester)? {
+                DownloadProgress::UnderWay => None,
+                DownloadProgress::Done(found) => Some(found),
+            }
         })
     }
 
+    /// The entries that a page lists.
     pub(super) fn poll_page(self: &Rc<Self>, page: &Entry) -> Polled<Rc<[Entry]>> {
-        self.poll_part(page, FilePart::Contents, (UPKEEP, DownloadNeed::Index))
+        let requester = Requester {
+            reader: UPKEEP,
+            need: DownloadNeed::Index,
+        };
+        self.poll_part(page, FilePart::Contents, requester)
             .map_ok(|found| match found {
                 Downloaded::Page(entries) => entries,
                 _ => unreachable!("no other file has the id of a page"),
             })
     }
 
-    /// The index of an object, and all bytes of a small one.
+    /// The index of an object.
     pub(super) fn poll_index(
         self: &Rc<Self>,
         object: &Entry,
-        asker: Asker,
-    ) -> Polled<(Rc<ObjectIndex>, Option<Buf>)> {
-        self.poll_part(object, self.tiers.cache.index_part(object), asker)
+        requester: Requester,
+    ) -> Polled<LoadedIndex> {
+        self.poll_part(object, self.tiers.cache.index_part(object), requester)
             .map_ok(|found| match found {
-                Downloaded::Index(index) => (index, None),
-                Downloaded::Whole(index, bytes) => (index, Some(bytes)),
+                Downloaded::Index(index) => LoadedIndex { index, whole: None },
+                Downloaded::Whole(index, bytes) => LoadedIndex {
+                    index,
+                    whole: Some(bytes),
+                },
                 _ => unreachable!("no other file has the id of an object"),
             })
     }
 
-    /// The first object with some of these offsets that has this timestamp or a later one.
+    /// The first object that overlaps `offsets`, and has a timestamp of `time_ms` or later.
     pub(super) fn poll_object(
         self: &Rc<Self>,
         entries: &[Entry],
-        (offsets, time_ms): (&Range<Offset>, i64),
+        offsets: &Range<Offset>,
+        time_ms: i64,
     ) -> Polled<Option<Entry>> {
         let passed = entries.partition_point(|entry| entry.end <= offsets.start);
         let within = entries[passed..]
@@ -133,7 +156,7 @@ impl TieredLog {
             let mut found = Some(*entry);
             if entry.is_page() {
                 let inner = ready!(self.poll_page(entry))?;
-                found = ready!(self.poll_object(&inner, (offsets, time_ms)))?;
+                found = ready!(self.poll_object(&inner, offsets, time_ms))?;
             }
             if found.is_some() {
                 return Poll::Ready(Ok(found));
@@ -142,49 +165,55 @@ impl TieredLog {
         Poll::Ready(Ok(None))
     }
 
-    /// The first block of an object that `fits`.
+    /// The first block of an object for which `fits` is true.
     pub(super) fn poll_block_of(
         self: &Rc<Self>,
         object: Entry,
         fits: impl Fn(&Block) -> bool,
-        asker: Asker,
+        requester: Requester,
     ) -> Polled<Option<LoadedBlock>> {
-        let (index, whole) = ready!(self.poll_index(&object, asker))?;
+        let LoadedIndex { index, whole } = ready!(self.poll_index(&object, requester))?;
         let Some(&block) = index.blocks.iter().find(|it| fits(it)) else {
             if whole.is_some() {
-                self.tiers.cache.pass(FilePart::Whole.key(&object));
+                self.tiers.cache.release(FilePart::Whole.key(&object));
             }
             return Poll::Ready(Ok(None));
         };
-        let (bytes, source) = if let Some(whole) = whole {
-            let source = (FilePart::Whole.key(&object), object.end);
-            (whole.slice(block.extent.within()), source)
+        let (bytes, part, download_end) = if let Some(whole) = whole {
+            (
+                whole.slice(block.extent.within()),
+                FilePart::Whole,
+                object.end,
+            )
         } else {
             let part = FilePart::Block(block.extent);
-            let Downloaded::Block(bytes) = ready!(self.poll_part(&object, part, asker))? else {
+            let Downloaded::Block(bytes) = ready!(self.poll_part(&object, part, requester))? else {
                 unreachable!("the index is after the blocks");
             };
-            (bytes, (part.key(&object), block.end))
+            (bytes, part, block.end)
         };
         Poll::Ready(Ok(Some(LoadedBlock {
             object,
             index,
             block,
             bytes,
-            source,
+            download: part.key(&object),
+            download_end,
         })))
     }
 
-    /// As [`TieredLog::poll_object`], for a block.
+    /// The first block that ends after `offsets.start` and has a timestamp of `time_ms` or later,
+    /// in the objects that overlap `offsets`.
     fn poll_block(
         self: &Rc<Self>,
         manifest: &Manifest,
-        (mut offsets, time_ms): (Range<Offset>, i64),
-        asker: Asker,
+        mut offsets: Range<Offset>,
+        time_ms: i64,
+        requester: Requester,
     ) -> Polled<Option<LoadedBlock>> {
-        while let Some(object) = ready!(self.poll_object(&manifest.entries, (&offsets, time_ms)))? {
+        while let Some(object) = ready!(self.poll_object(&manifest.entries, &offsets, time_ms))? {
             let fits = |block: &Block| block.end > offsets.start && block.max_timestamp >= time_ms;
-            if let Some(found) = ready!(self.poll_block_of(object, fits, asker))? {
+            if let Some(found) = ready!(self.poll_block_of(object, fits, requester))? {
                 return Poll::Ready(Ok(Some(found)));
             }
             offsets.start = object.end;
@@ -192,28 +221,25 @@ impl TieredLog {
         Poll::Ready(Ok(None))
     }
 
-    /// A search has got what it needs of a block.
-    pub(super) fn searched(&self, reader: ReaderId, found: &LoadedBlock) {
-        let taken = (found.bytes.len(), true);
-        self.tiers.cache.served(reader, found.source.0, taken);
+    /// Tells the cache that a search is done with a block.
+    pub(super) fn release_block(&self, reader: ReaderId, found: &LoadedBlock) {
+        let cache = &self.tiers.cache;
+        cache.record_served(reader, found.download, found.bytes.len(), true);
     }
 
-    /// Whether a read at the first of these offsets would have a result now.
+    /// Ready once a read at `offsets.start` would not have to wait for a download.
     pub(crate) fn poll_readable(
         self: &Rc<Self>,
         offsets: Range<Offset>,
         reader: ReaderId,
     ) -> Polled<()> {
         let manifest = ready!(self.poll_manifest(offsets.start))?;
-        self.poll_block(
-            &manifest,
-            (offsets, ANY_TIME),
-            (reader, DownloadNeed::Block),
-        )
-        .map_ok(drop)
+        self.poll_block(&manifest, offsets, ANY_TIME, Requester::waiting(reader))
+            .map_ok(drop)
     }
 
-    /// Whole batches within these offsets, from the one that contains the first.
+    /// Reads whole batches, from the batch that contains `offsets.start` up to `offsets.end`. Only
+    /// the first block is waited for. Further blocks are added if they are in the cache.
     pub(crate) fn poll_batches(
         self: &Rc<Self>,
         offsets: Range<Offset>,
@@ -224,14 +250,17 @@ impl TieredLog {
         let mut next = offsets.start;
         for _ in 0..BLOCKS_MAX {
             let is_first = read.batches.bytes == 0;
-            let need = [DownloadNeed::Ahead, DownloadNeed::Block][usize::from(is_first)];
-            let sought = (next..offsets.end, ANY_TIME);
+            let requester = if is_first {
+                Requester::waiting(ask.reader)
+            } else {
+                Requester::reading_ahead(ask.reader)
+            };
             let left = ask.bytes_max.saturating_sub(read.batches.bytes);
             if !is_first && left == 0 {
                 break;
             }
-            let found = match self.poll_block(&manifest, sought, (ask.reader, need)) {
-                // A part of a block would be copied, so the next read gets all of it.
+            let found = match self.poll_block(&manifest, next..offsets.end, ANY_TIME, requester) {
+                // A later block counts only if it fits whole, because a part of it would be copied.
                 Poll::Ready(Ok(Some(found))) if is_first || found.bytes.len() <= left => found,
                 _ if !is_first => break,
                 other => {
@@ -239,28 +268,31 @@ impl TieredLog {
                     break;
                 }
             };
-            let Some((picked, end)) = pick(&found.bytes, next..offsets.end, left) else {
+            let Some((selected, end)) = select_batches(&found.bytes, next..offsets.end, left)
+            else {
                 break;
             };
-            if picked.len() > left && !ask.whole_first {
+            if selected.len() > left && !ask.whole_first {
                 read.batches.next_offset = next;
                 return Poll::Ready(Ok(read));
             }
             let cache = &self.tiers.cache;
-            let (key, source_end) = found.source;
-            cache.served(ask.reader, key, (picked.len(), end == source_end));
+            let is_finished = end == found.download_end;
+            cache.record_served(ask.reader, found.download, selected.len(), is_finished);
             if end == found.object.end {
-                cache.pass(FilePart::Contents.key(&found.object));
+                cache.release(FilePart::Contents.key(&found.object));
             }
             read.aborted.extend(found.index.aborted_within(next..end));
-            read.batches.bytes += picked.len();
-            read.batches.bufs.push(detached(&found.bytes, picked));
+            read.batches.bytes += selected.len();
+            read.batches
+                .bufs
+                .push(slice_or_copy(&found.bytes, selected));
             next = end;
             if end < found.block.end {
                 break;
             }
         }
-        // Two objects list a transaction that overlaps both.
+        // An aborted transaction that spans two objects is listed by both.
         read.aborted
             .sort_by_key(|one| (one.last_offset, one.first_offset));
         read.aborted
@@ -274,7 +306,8 @@ impl TieredLog {
         Poll::Ready(Ok(read))
     }
 
-    /// Asks for as many bytes as the reader will soon take, until the cache refuses.
+    /// Requests the bytes that the reader will soon need. Stops at the read-ahead distance, or when
+    /// the cache has no room. Always returns `None`: the `Option` only lets `?` stop early.
     fn read_ahead(
         self: &Rc<Self>,
         manifest: &Manifest,
@@ -282,25 +315,30 @@ impl TieredLog {
         reader: ReaderId,
     ) -> Option<()> {
         let cache = &self.tiers.cache;
-        let asker = (reader, DownloadNeed::Ahead);
+        let requester = Requester::reading_ahead(reader);
         let mut left = cache.bytes_ahead(reader);
         let mut count = 0;
+        // Whether the index of an earlier object is missing, so that its blocks are not requested.
         let mut has_gap = false;
-        // A part counts if most of it is within the distance.
-        let mut ask = |object: &Entry, part: FilePart, bytes: u64, is_begun: bool| {
+        // Returns `None` to stop. A part is requested if at least half of it is within the
+        // distance.
+        let mut ask = |object: &Entry, part: FilePart, bytes: u64, is_allowed: bool| {
             left = left.checked_sub(bytes / 2)?.saturating_sub(bytes / 2);
             count += 1;
-            let is_asked = is_begun && count <= AHEAD_MAX && !self.has_failed(part.key(object));
-            is_asked.then(|| cache.request(self, (object, part), asker))?
+            if !is_allowed || count > AHEAD_MAX || self.has_failed(part.key(object)) {
+                return None;
+            }
+            cache.request(self, object, part, requester)
         };
         while let Poll::Ready(Ok(Some(object))) =
-            self.poll_object(&manifest.entries, (&offsets, ANY_TIME))
+            self.poll_object(&manifest.entries, &offsets, ANY_TIME)
         {
             match cache.index_part(&object) {
                 FilePart::Whole => drop(ask(&object, FilePart::Whole, object.bytes, !has_gap)?),
-                // One index more than the distance, or its blocks would begin a round trip late.
+                // An index counts as 0 bytes, so one index beyond the distance is requested.
+                // Otherwise the blocks of that object would begin a round trip late.
                 part => match ask(&object, part, 0, true)? {
-                    Some(Downloaded::Index(index)) if !has_gap => {
+                    DownloadProgress::Done(Downloaded::Index(index)) if !has_gap => {
                         let passed = index.blocks.partition_point(|it| it.end <= offsets.start);
                         for block in &index.blocks[passed..] {
                             let part = FilePart::Block(block.extent);
@@ -309,7 +347,8 @@ impl TieredLog {
                                 .filter(|_| block.end < offsets.end)?;
                         }
                     }
-                    // A reader that waits at a gap would give up the blocks behind it.
+                    // Only indexes are requested after a gap. A reader that waits at the gap would
+                    // give up any later blocks. The object's bytes still count toward the distance.
                     _ => {
                         has_gap = true;
                         ask(&object, part, object.bytes, true)?;
@@ -321,11 +360,12 @@ impl TieredLog {
         None
     }
 
-    /// The first record within these offsets that has this timestamp or a later one.
+    /// The first record within `offsets` that has a timestamp of `time_ms` or later.
     pub(crate) async fn find_time(
         self: &Rc<Self>,
         lane: &Lane,
-        (offsets, time_ms): (Range<Offset>, i64),
+        offsets: Range<Offset>,
+        time_ms: i64,
         deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
         let head = self.head();
@@ -336,8 +376,11 @@ impl TieredLog {
         if let Some(known) = known.filter(|it| it.answers(manifest, from, time_ms)) {
             return Ok(Some(known.hit).filter(|hit| hit.offset < end));
         }
-        let found = self.search(lane, (from..end, time_ms), deadline).await?;
-        // A search skips the records that are deleted meanwhile.
+        let found = self
+            .search_blocks(lane, from..end, time_ms, deadline)
+            .await?;
+        // If the log start has passed `from` meanwhile, the search may have skipped records. Its
+        // result then does not hold for `from`.
         if let Some(hit) = found.filter(|_| self.head().start <= from) {
             self.last_search.set(Some(FinishedSearch {
                 manifest,
@@ -349,10 +392,12 @@ impl TieredLog {
         Ok(found)
     }
 
-    async fn search(
+    /// Does the work of [`TieredLog::find_time`], block by block.
+    async fn search_blocks(
         self: &Rc<Self>,
         lane: &Lane,
-        (mut offsets, time_ms): (Range<Offset>, i64),
+        mut offsets: Range<Offset>,
+        time_ms: i64,
         deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
         loop {
@@ -363,13 +408,13 @@ impl TieredLog {
             }
             let poll = || {
                 let manifest = ready!(self.poll_manifest(offsets.start))?;
-                let asker = (SEARCHES, DownloadNeed::Block);
-                self.poll_block(&manifest, (offsets.clone(), time_ms), asker)
+                let requester = Requester::waiting(SEARCHES);
+                self.poll_block(&manifest, offsets.clone(), time_ms, requester)
                     .map_ok(|found| (manifest.end, found))
             };
             let (end, found) = self.until_ready(Some(deadline), poll).await?;
             if let Some(found) = &found {
-                self.searched(SEARCHES, found);
+                self.release_block(SEARCHES, found);
             }
             for batch in found
                 .iter()
@@ -395,31 +440,37 @@ impl TieredLog {
     }
 }
 
-/// Where a block has the batches that begin before the end of `offsets`, and the offset after them.
-fn pick(block: &Buf, offsets: Range<Offset>, bytes_max: usize) -> Option<(Range<usize>, Offset)> {
-    let mut picked = 0..0;
+/// Selects the batches of a block that overlap `offsets`: at least one, and then up to `bytes_max`.
+/// Returns their byte range in the block, and the offset after them. `None` if no batch overlaps.
+fn select_batches(
+    block: &Buf,
+    offsets: Range<Offset>,
+    bytes_max: usize,
+) -> Option<(Range<usize>, Offset)> {
+    let mut selected = 0..0;
     let mut end = None;
     for batch in records::Batches::new(block).map_while(Result::ok) {
         let bytes = batch.as_bytes().len();
         if batch.next_offset() <= offsets.start {
-            picked.start += bytes;
+            selected.start += bytes;
         } else if batch.base_offset() >= offsets.end
-            || (end.is_some() && picked.len() + bytes > bytes_max)
+            || (end.is_some() && selected.len() + bytes > bytes_max)
         {
             break;
         } else {
             end = Some(batch.next_offset());
         }
-        picked.end += bytes;
+        selected.end += bytes;
     }
-    Some((picked, end?))
+    Some((selected, end?))
 }
 
-/// A small slice would keep the whole block alive after the cache has counted it out.
-fn detached(block: &Buf, picked: Range<usize>) -> Buf {
-    if picked.len() + picked.len() / 3 >= block.backing_capacity() {
-        block.slice(picked)
+/// Slices a block if the range is at least three quarters of its memory, and copies the range
+/// otherwise. A small slice would keep the whole block alive after the cache has evicted it.
+fn slice_or_copy(block: &Buf, selected: Range<usize>) -> Buf {
+    if selected.len() + selected.len() / 3 >= block.backing_capacity() {
+        block.slice(selected)
     } else {
-        block[picked].to_vec().into()
+        block[selected].to_vec().into()
     }
 }

@@ -21,32 +21,38 @@ use crate::hosted::HostedPartition;
 use crate::replicas::ReplicaRole;
 use crate::roles::Role;
 
-/// An upload is overdue this long after it was due.
+/// An upload counts as stalled this long after it was due.
 const STALLED_AFTER: Duration = Duration::from_mins(1);
 
-/// What operators see of a partition.
+/// The state of a partition's tiered storage, as operators see it.
 #[derive(Debug, Clone, Default)]
 pub struct TierStatus {
     /// `off`, `ok`, `paused`, `ending`, `conflict`, `failing` or `stalled`.
     pub state: &'static str,
     /// Why uploads or reads fail, if that is known.
     pub problem: Option<String>,
-    /// The log start, the local start, the next offset to upload, and the high watermark.
-    pub offsets: [Offset; 4],
-    /// The bytes of this replica.
+    /// The first offset in any tier.
+    pub log_start: Offset,
+    /// The first offset on the leader's disk.
+    pub local_start: Offset,
+    /// The next offset to upload.
+    pub uploaded_end: Offset,
+    /// The end of the committed records.
+    pub high_watermark: Offset,
+    /// The bytes on this replica's disk.
     pub local_bytes: u64,
-    /// Those in the store.
+    /// The bytes in the store.
     pub remote_bytes: u64,
-    /// Those that are not uploaded.
+    /// The bytes that are not uploaded yet.
     pub waiting_bytes: u64,
-    /// How long the oldest of them has waited.
+    /// How long the oldest record has waited for its upload.
     pub waited: Duration,
-    /// Whether that is too long.
+    /// Whether the upload of that record is long overdue.
     pub is_stalled: bool,
 }
 
 impl HostedPartition {
-    /// Follows the metadata.
+    /// Creates, updates or drops the replica's [`TieredLog`], to match the metadata.
     pub(crate) fn follow_tier(&mut self, key: PartitionKey, image: &NodeView, tiers: &Rc<Tiers>) {
         let era = image.tier_era(key.topic);
         self.tier.take_if(|log| Some(log.folder.topic.era) != era);
@@ -66,11 +72,13 @@ impl HostedPartition {
         });
     }
 
-    /// Keeps a log from leading if it is shorter than the store's, or differs from it.
+    /// Sets `is_behind_tier`, which keeps a replica from leading while its log is shorter than the
+    /// uploaded log, or differs from it.
     pub(crate) fn compare_with_tier(&mut self, key: PartitionKey, image: &NodeView) {
         let head = self.tier_head();
-        // Only an unclean election lets a log lead that differs. The epochs alone would also blame
-        // one that was compacted or repaired, and cost its committed records.
+        // A leader's log can differ only after an unclean election. A comparison of the epochs
+        // alone would also reject a log that was compacted or repaired, and lose its committed
+        // records.
         let differs = || {
             let epochs = self.lane().leader_epochs(key);
             let own = epochs
@@ -88,9 +96,9 @@ impl HostedPartition {
         }
     }
 
-    /// Whether it takes no records until it has compared its head with the store.
+    /// Whether the partition refuses records until its head has been compared with the store.
     pub(crate) fn awaits_store(&self) -> bool {
-        let check = self.tier.as_ref().map(|log| log.check());
+        let check = self.tier.as_ref().map(|log| log.head_check());
         matches!(check, Some(HeadCheck::Awaited | HeadCheck::Adopting))
     }
 
@@ -115,7 +123,7 @@ impl HostedPartition {
         Some(TierExit::next(log.head().start, &starts))
     }
 
-    /// The head of the partition. That of an untiered one is empty.
+    /// The head of the partition. An untiered partition has an empty head.
     pub(crate) fn tier_head(&self) -> TierHead {
         self.tier.as_ref().map_or_default(|log| log.head())
     }
@@ -128,8 +136,8 @@ impl HostedPartition {
             .map_or(local, |log| log.head().log_start(local))
     }
 
-    /// The offset before which records are deleted, and gone from this replica. Other replicas
-    /// follow this one.
+    /// The offset before which records are both deleted from the log and gone from this replica's
+    /// disk. Followers advance their log start to this offset.
     pub(crate) fn deleted_end(&self) -> Offset {
         self.log_start().min(self.partition.log_start())
     }
@@ -146,7 +154,10 @@ impl HostedPartition {
         let Some(log) = self.tier.as_ref().filter(|_| self.has_freed()) else {
             return epochs;
         };
-        if let Some(manifest) = log.known().filter(|known| known.end >= local_start) {
+        if let Some(manifest) = log
+            .known_manifest()
+            .filter(|known| known.end >= local_start)
+        {
             epochs.extend(
                 manifest
                     .epochs
@@ -154,6 +165,7 @@ impl HostedPartition {
                     .filter(|(_, start)| *start < local_start),
             );
         }
+        // The last freed record has this epoch, even if no manifest says where the epoch began.
         epochs.extend(
             self.tail_at(key, local_start)
                 .epoch
@@ -164,7 +176,8 @@ impl HostedPartition {
         epochs
     }
 
-    /// The leader epochs, once they show where `oldest` and each later epoch end.
+    /// The leader epochs of both tiers. Pending while the manifest is needed to show where `oldest`
+    /// and each later epoch end.
     pub(crate) fn poll_epochs(
         &self,
         key: PartitionKey,
@@ -184,12 +197,13 @@ impl HostedPartition {
         Poll::Ready(Ok(known))
     }
 
-    /// The committed records that are not uploaded, unless a setting holds them back.
+    /// The committed records that wait for their upload. Excludes records that a setting holds
+    /// back.
     pub(super) fn waiting_offsets(&self, log: &TieredLog) -> Range<Offset> {
         let from = log.head().settled_end().max(self.partition.log_start());
         let committed = self.partition.high_watermark();
         let end = match log.mode.get() {
-            UploadMode::On => log.leading.ripe_end.get().unwrap_or(committed),
+            UploadMode::On => log.leading.uploadable_end.get().unwrap_or(committed),
             UploadMode::Paused | UploadMode::Leaving => from,
         };
         from..end.min(committed)
@@ -216,19 +230,17 @@ impl HostedPartition {
         })
     }
 
-    /// The status of a leader.
+    /// The status of a partition that this core leads.
     pub(crate) fn tier_status(&self, key: PartitionKey, image: &NodeView) -> TierStatus {
         let start = self.log_start();
         let head = self.tier_head();
         let local = &self.partition;
         let mut status = TierStatus {
             state: "off",
-            offsets: [
-                start,
-                local.log_start().max(start),
-                head.end.max(start),
-                local.high_watermark(),
-            ],
+            log_start: start,
+            local_start: local.log_start().max(start),
+            uploaded_end: head.end.max(start),
+            high_watermark: local.high_watermark(),
             local_bytes: self.lane().size_bytes(key).unwrap_or(0),
             remote_bytes: head.live_bytes(),
             ..TierStatus::default()
@@ -240,13 +252,13 @@ impl HostedPartition {
         let mode = log.mode.get();
         status.waited = log.leading.uploads.borrow_mut().waited(waiting, uptime());
         status.is_stalled = status.waited > log.tiers.limits.get().age + STALLED_AFTER;
-        let written = log.leading.problem.borrow().clone();
-        status.problem = written
+        let write_problem = log.leading.problem.borrow().clone();
+        status.problem = write_problem
             .or_else(|| log.read_problem())
             .or_else(|| log.tiers.bucket.delete_problem())
             .map(|it| it.to_string());
         status.state = match status.problem {
-            _ if matches!(log.check(), HeadCheck::Conflict(_)) => "conflict",
+            _ if matches!(log.head_check(), HeadCheck::Conflict(_)) => "conflict",
             Some(_) => "failing",
             None if mode == UploadMode::Leaving => "ending",
             None if mode == UploadMode::Paused => "paused",
@@ -262,14 +274,14 @@ impl HostedPartition {
             )),
             Some(TierExit::Trim(_) | TierExit::Release) | None => None,
         });
-        // The default in a node's file passes no guard.
+        // The controller cannot refuse a default `cleanup.policy` that a node's own file sets.
         let topic = image.topic_by_id(key.topic);
         let inherits = topic.is_some_and(|it| !it.configs.contains_key("cleanup.policy"));
         if inherits && !self.settings().cleanup_policy.delete {
             let why = "it inherits a cleanup.policy without delete, so nothing expires; set cleanup.policy=delete on the topic";
             status.problem.get_or_insert_with(|| why.to_owned());
         }
-        if status.is_stalled && local.last_stable_offset() <= status.offsets[2] {
+        if status.is_stalled && local.last_stable_offset() <= status.uploaded_end {
             status
                 .problem
                 .get_or_insert_with(|| "an open transaction holds the records back".to_owned());

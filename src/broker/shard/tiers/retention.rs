@@ -1,5 +1,7 @@
-//! The two retentions of a tiered partition. The leader applies the total one through the head.
-//! Each replica applies the local one by itself.
+//! Retention of a tiered partition.
+//!
+//! The leader applies `retention.ms` and `retention.bytes` to both tiers, by advancing the log
+//! start in the head. Each replica applies `local.retention.*` to its own disk.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -9,33 +11,48 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader, BatchView, Batches};
 use streambus_rules::partition::custody::Proof;
-use streambus_rules::tiers::{DownloadNeed, LocalRetention, RetentionLimits};
+use streambus_rules::tiers::LocalRetention;
 use streambus_storage::{Expiry, RetentionUnit};
 use streambus_tiers::Block;
 
+use super::cache::Requester;
 use super::draft::TierLeader;
 use super::failure::TierFailure;
 use super::keeper::TierKeeper;
-use super::log::{TieredLog, UploadMode};
+use super::log::{PendingTrim, TieredLog, UploadMode};
 use super::reading::{ANY_TIME, UPKEEP};
 use crate::hosted::HostedPartition;
 
-/// The partitions of a core that search for overdue records at a time.
+/// The most partitions of a core that search for overdue records at a time.
 const SEARCHES_MAX: usize = 8;
 /// The pause after a manifest could not be read, if only local retention needs it.
 const VERIFY_AGAIN_AFTER: Duration = Duration::from_secs(5);
 
+/// The first batch that retention by age keeps.
+struct FirstKeptBatch {
+    /// Where the log should start.
+    start: Offset,
+    /// The timestamp of the batch. `None` if the whole first object has expired.
+    timestamp_ms: Option<i64>,
+}
+
 impl TieredLog {
-    /// Has the records deleted that exceed these limits. Without the store, the uploaded ones go
-    /// once all of them have expired.
-    pub(crate) fn expire(&self, led: &HostedPartition, limits: RetentionLimits, now_ms: i64) {
+    /// Schedules the deletion of the records beyond the limits on age and size. Without the
+    /// manifest in memory, all uploaded records count as one unit, which expires as a whole.
+    pub(crate) fn expire(
+        &self,
+        led: &HostedPartition,
+        limit_ms: Option<u64>,
+        limit_bytes: Option<u64>,
+        now_ms: i64,
+    ) {
         let head = self.head();
         let unit = |end, bytes, max_timestamp| RetentionUnit {
             end,
             bytes,
             max_timestamp,
         };
-        let mut uploaded = match self.current() {
+        let mut uploaded = match self.current_manifest() {
             Some(known) => known
                 .entries
                 .iter()
@@ -44,7 +61,7 @@ impl TieredLog {
             None => vec![unit(head.end, head.bytes, head.newest_ms)],
         };
         uploaded.retain(|part| part.end > head.start);
-        // Between the two is what only a later head knows.
+        // The local log begins after the head's end. Only a later head knows the records between.
         if !head.is_empty() && head.end < led.partition.log_start() {
             return;
         }
@@ -53,39 +70,42 @@ impl TieredLog {
                 .expired_end(self.key(), &uploaded, limits, upto, now_ms)
         };
         // Only the limit on the size deletes records of an open transaction.
-        let end_by_size = expired_end((None, limits.1), led.partition.high_watermark());
-        let end_by_age = expired_end((limits.0, None), led.partition.expirable_end());
+        let end_by_size = expired_end((None, limit_bytes), led.partition.high_watermark());
+        let end_by_age = expired_end((limit_ms, None), led.partition.expirable_end());
         if let Some(end) = end_by_size.max(end_by_age) {
             self.delete_before(led, end);
         }
-        // While the disk has the first records, the lane searches them.
-        let overdue_by = limits.0.filter(|limit_ms| {
+        // The store is searched only if the first records are freed. Otherwise the lane has them.
+        let overdue_limit_ms = limit_ms.filter(|limit_ms| {
             let first = self.leading.first_object.borrow();
             let expiry = Expiry::new(*limit_ms, now_ms);
             led.has_freed() && first.may_be_overdue(|ms| expiry.is_overdue(ms))
         });
-        self.leading.overdue_by.set(overdue_by);
+        self.leading.overdue_limit_ms.set(overdue_limit_ms);
     }
 
-    /// Has the keeper move the log start.
+    /// Schedules an advance of the log start. The keeper submits it at its next visit.
     pub(crate) fn delete_before(&self, led: &HostedPartition, start: Offset) {
         if start > led.log_start() {
-            let found = Some((led.role().epoch(), start));
-            self.leading.expired.update(|earlier| found.max(earlier));
+            let epoch = led.role().epoch();
+            let trim = Some(PendingTrim { epoch, start });
+            self.leading
+                .pending_trim
+                .update(|earlier| trim.max(earlier));
         }
     }
 }
 
 impl TierLeader {
-    /// Deletes the expired records of the first object, once its oldest is overdue. So an object
-    /// keeps records no longer than a table does, whatever time it spans.
+    /// Deletes the expired records of the first object, once its oldest record is overdue. So
+    /// records stay no longer in the store than on a disk, however much time an object spans.
     pub(super) async fn expire_overdue(self, limit_ms: u64) {
         let _permit = self.keeper.permits.searches.take(1, || SEARCHES_MAX).await;
         let now_ms = self.keeper.clock.early_ms();
         let history = self.log.head().first_generation;
         // A failure is logged, and the next round of retention searches again.
         let found = self.find_first_kept(Expiry::new(limit_ms, now_ms)).await;
-        let (Ok(Some((start, oldest_ms))), Ok(led)) = (found, self.led()) else {
+        let (Ok(Some(kept)), Ok(led)) = (found, self.led()) else {
             return;
         };
         let topic = self.log.key().topic;
@@ -94,51 +114,60 @@ impl TierLeader {
         if image.with(|image| image.age_limit_ms(topic, led.settings(), now_ms)) == Some(limit_ms)
             && self.log.head().first_generation == history
         {
-            let start = start.min(led.partition.expirable_end());
+            let start = kept.start.min(led.partition.expirable_end());
             self.log.delete_before(&led, start);
-            if let Some(oldest_ms) = oldest_ms {
+            if let Some(oldest_ms) = kept.timestamp_ms {
                 let mut first = self.log.leading.first_object.borrow_mut();
                 first.found_oldest(oldest_ms, now_ms);
             }
         }
     }
 
-    /// Where the log should start, and the timestamp there if the first object has it.
-    async fn find_first_kept(
-        &self,
-        expiry: Expiry,
-    ) -> Result<Option<(Offset, Option<i64>)>, TierFailure> {
+    /// Searches the first object for a batch that has not expired. `None` if there is no object, or
+    /// if the manifest is not in memory.
+    async fn find_first_kept(&self, expiry: Expiry) -> Result<Option<FirstKeptBatch>, TierFailure> {
         let log = &self.log;
         let head = self.log.head();
-        let Some(manifest) = log.current() else {
+        let Some(manifest) = log.current_manifest() else {
             return Ok(None);
         };
         let start = head.start;
         let all = head.start..head.end;
-        let first = || log.poll_object(&manifest.entries, (&all, ANY_TIME));
+        let first = || log.poll_object(&manifest.entries, &all, ANY_TIME);
         let Some(object) = log.until_ready(None, first).await? else {
             return Ok(None);
         };
-        // Most searches end at the first header. It has no checksum, so it deletes nothing.
+        // Most searches end at the first batch header. The header alone can't be verified, so it
+        // never causes a deletion.
         let name = log.folder.file(&object);
         let header = 0..BATCH_BYTES_MIN as u64;
         let header = BatchHeader::read(&log.tiers.bucket.download(&name, header).await?);
         if let Some(header) = header.filter(|it| !expiry.is_overdue(it.max_timestamp)) {
-            return Ok(Some((start, Some(header.max_timestamp))));
+            let timestamp_ms = Some(header.max_timestamp);
+            return Ok(Some(FirstKeptBatch {
+                start,
+                timestamp_ms,
+            }));
         }
         let mut from = start;
         loop {
             let fits = |it: &Block| it.end > from && !expiry.has_expired(it.max_timestamp);
-            let block = || log.poll_block_of(object, fits, (UPKEEP, DownloadNeed::Block));
+            let block = || log.poll_block_of(object, fits, Requester::waiting(UPKEEP));
             let Some(found) = log.until_ready(None, block).await? else {
-                return Ok(Some((object.end, None)));
+                return Ok(Some(FirstKeptBatch {
+                    start: object.end,
+                    timestamp_ms: None,
+                }));
             };
-            log.searched(UPKEEP, &found);
+            log.release_block(UPKEEP, &found);
             let is_kept = |it: &BatchView<'_>| {
                 it.next_offset() > start && !expiry.has_expired(it.max_timestamp())
             };
             if let Some(kept) = Batches::new(&found.bytes).flatten().find(is_kept) {
-                return Ok(Some((kept.base_offset(), Some(kept.max_timestamp()))));
+                return Ok(Some(FirstKeptBatch {
+                    start: kept.base_offset(),
+                    timestamp_ms: Some(kept.max_timestamp()),
+                }));
             }
             from = found.block.end;
         }
@@ -146,7 +175,7 @@ impl TierLeader {
 }
 
 impl TierKeeper {
-    /// Frees the uploaded records that [`LocalRetention`] lets go.
+    /// Removes uploaded records from a replica's disk, as far as [`LocalRetention`] allows.
     pub(super) fn free_uploaded(&self, log: &Rc<TieredLog>, hosted: &mut HostedPartition) {
         let key = log.key();
         let lane = Rc::clone(hosted.lane());
@@ -156,7 +185,8 @@ impl TierKeeper {
             verified = uploaded;
         }
         if planted::on("tier-drops-what-waits") && self.space.is_tight(&lane) {
-            (uploaded, verified) = (hosted.partition.log_end(), hosted.partition.log_end());
+            uploaded = hosted.partition.log_end();
+            verified = uploaded;
         }
         let local_start = hosted.partition.log_start();
         let uploaded_end = uploaded.min(hosted.synced_end());
@@ -187,8 +217,9 @@ impl TierKeeper {
             end.unwrap_or_default().max(log.distrusted_end().min(upto))
         };
         let mut end = surplus(upto);
+        // Free only records that are in a manifest which this node has itself read from the store.
         if !Proof::Store(verified).lets_go(local_start..end) {
-            log.load(VERIFY_AGAIN_AFTER);
+            log.start_verify(VERIFY_AGAIN_AFTER);
             end = surplus(verified.min(upto));
         }
         hosted.free_before(key, end);
@@ -203,11 +234,13 @@ impl HostedPartition {
             .min(self.partition.durable_end())
     }
 
-    /// Lets a leader delete what the head has deleted. Its followers follow it.
+    /// Advances a leader's local start to the log start in the head. Followers learn it from the
+    /// leader.
     pub(crate) fn follow_trim(&mut self, key: PartitionKey) {
         if self.is_led() {
-            // Only committed records are deleted. After a start, a short ISR would not show that,
-            // and no follower could join it, because it has those records.
+            // Only committed records are deleted, so the high watermark may advance to the head's
+            // start. After a restart with too small an ISR, nothing else would advance it. No
+            // follower could join that ISR, because the follower has already deleted the records.
             let committed = self.tier_head().start.min(self.partition.durable_end());
             if committed > self.partition.high_watermark() {
                 self.advance(key, |partition| {
@@ -218,6 +251,7 @@ impl HostedPartition {
         }
     }
 
+    /// Advances the local start to `end`, and tells the followers.
     fn free_before(&mut self, key: PartitionKey, end: Offset) {
         if end > self.partition.log_start() && self.lane().retain_from(key, end).is_some() {
             let moved = self.partition.advance_log_start(end);

@@ -1,4 +1,5 @@
-//! Replaces an object with a part of it: to erase deleted records, and to cut for a failback.
+//! Replaces an object with a shorter copy: to erase deleted records at the start of a log, or to
+//! truncate the end of a log for a failback or after a conflict.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -9,11 +10,12 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::Batches;
-use streambus_rules::tiers::DownloadNeed;
-use streambus_shards::{Buf, spawn, yield_if_needed};
+use streambus_shards::{spawn, yield_if_needed};
+use streambus_storage as storage;
 use streambus_tiers::{Entry, ObjectIndex, ObjectWriter, OpenTransactions};
 
-use super::draft::{ManifestDraft, TierLeader};
+use super::cache::Requester;
+use super::draft::{EncodedFile, ManifestDraft, TierLeader};
 use super::failure::TierFailure;
 use super::keeper::TierKeeper;
 use super::reading::{ANY_TIME, TierAsk, UPKEEP};
@@ -21,12 +23,15 @@ use super::upload::READ_BYTES;
 use crate::asks::AppendRefusal;
 
 impl TierKeeper {
-    /// Removes the uploaded records from `offset` on, before a leader cuts its log. Returns where
-    /// it must cut. That is earlier if an uploaded transaction loses its marker: the source may
-    /// have ended it the other way.
+    /// Removes the uploaded records from `offset` on, before a leader truncates its log. Returns
+    /// the offset at which the leader must truncate.
+    ///
+    /// That offset is earlier than `offset` if an uploaded transaction would lose its marker. The
+    /// mirror's source may have aborted what was committed here, or the reverse.
     pub(crate) async fn cut(
         self: &Rc<Self>,
-        (key, epoch): (PartitionKey, LeaderEpoch),
+        key: PartitionKey,
+        epoch: LeaderEpoch,
         offset: Offset,
     ) -> Result<Offset, AppendRefusal> {
         let log = self.partitions.led(key).and_then(|led| led.tier.clone());
@@ -35,11 +40,14 @@ impl TierKeeper {
         };
         let keeper = Rc::clone(self);
         let leader = TierLeader { keeper, log, epoch };
-        // It goes on if the client gives up, or a slow store would never let it end.
+        // The task goes on if the client gives up. Otherwise a slow store would never let it end.
         let cutting = spawn(async move {
-            let mut draft = leader.draft().await?;
+            let mut draft = leader.begin_draft().await?;
             let cut = draft.cut(offset).await;
-            cut.inspect_err(|_| draft.give_up())
+            if cut.is_err() {
+                draft.abandon();
+            }
+            cut
         });
         cutting.lasting().await.map_err(|failure| {
             let name = self.image.name_of(key);
@@ -51,53 +59,50 @@ impl TierKeeper {
 
 impl TierLeader {
     async fn index_of(&self, object: &Entry) -> Result<Rc<ObjectIndex>, TierFailure> {
-        let index = || self.log.poll_index(object, (UPKEEP, DownloadNeed::Block));
-        Ok(self.log.until_ready(None, index).await?.0)
+        let index = || self.log.poll_index(object, Requester::waiting(UPKEEP));
+        Ok(self.log.until_ready(None, index).await?.index)
     }
 
-    async fn read_uploaded(
-        &self,
-        offsets: Range<Offset>,
-    ) -> Result<(Vec<Buf>, Offset), TierFailure> {
+    /// Reads the first batches within `offsets` from the store.
+    async fn read_uploaded(&self, offsets: Range<Offset>) -> Result<storage::Batches, TierFailure> {
         let ask = TierAsk::at_least_a_batch(UPKEEP, READ_BYTES);
         let read = || self.log.poll_batches(offsets.clone(), ask);
         let read = self.log.until_ready(None, read).await?;
-        Ok((read.batches.bufs, read.batches.next_offset))
+        Ok(read.batches)
     }
 
-    /// A new object with these offsets of an old one.
-    async fn part_of(
+    /// Builds a new object from the `kept` offsets of an old one.
+    async fn copy_part_of(
         &self,
         old: &Entry,
         index: &ObjectIndex,
         kept: Range<Offset>,
     ) -> Result<ObjectWriter, TierFailure> {
+        // Replay the batches before `kept`, to find the transactions that are open at its start.
         let mut open = index.open.clone();
         let mut next = old.start;
         while next < kept.start {
-            let (slices, end) = self.read_uploaded(next..kept.start).await?;
-            slices
-                .iter()
-                .flat_map(|it| Batches::new(it))
-                .flatten()
-                .for_each(|batch| open.pass(&batch));
-            next = end;
+            let read = self.read_uploaded(next..kept.start).await?;
+            for batch in read.bufs.iter().flat_map(|it| Batches::new(it)).flatten() {
+                open.pass(&batch);
+            }
+            next = read.next_offset;
             yield_if_needed().await;
         }
         let mut object = self.new_object(kept.start, open, usize::try_from(old.bytes).unwrap_or(0));
         next = kept.start;
         while next < kept.end {
-            let (slices, end) = self.read_uploaded(next..kept.end).await?;
-            self.copy(&slices, &mut object).await?;
-            next = end;
+            let read = self.read_uploaded(next..kept.end).await?;
+            self.copy_batches(&read.bufs, &mut object).await?;
+            next = read.next_offset;
         }
         Ok(object)
     }
 }
 
 impl ManifestDraft<'_> {
-    /// Writes the first object again, from the log start on.
-    pub(super) async fn erase(&mut self) -> Result<(), TierFailure> {
+    /// Writes the first object again, without its records before the log start.
+    pub(super) async fn erase_deleted_records(&mut self) -> Result<(), TierFailure> {
         let leader = self.leader;
         let tiers = &self.leader.log.tiers;
         let start = self.manifest.start;
@@ -107,32 +112,34 @@ impl ManifestDraft<'_> {
             .first()
             .filter(|it| !it.is_page() && it.start < start && start < it.end);
         let Some(&old) = first else { return Ok(()) };
-        let _memory = leader.reserve(tiers.limits.get().object_bytes).await;
+        let _memory = leader.reserve_memory(tiers.limits.get().object_bytes).await;
         let index = leader.index_of(&old).await?;
-        let object = leader.part_of(&old, &index, start..old.end).await?;
+        let object = leader.copy_part_of(&old, &index, start..old.end).await?;
         if object.offsets().end != old.end {
             return Err(TierFailure::outdated());
         }
-        let new = object.finish(
+        let new = EncodedFile::from(object.finish(
             self.new_id(),
             index.aborted_within(start..old.end).collect(),
             old.newest_ms,
-        );
-        self.replace(0, &[new.0]);
-        self.write(new);
+        ));
+        self.replace(0, &[new.entry]);
+        self.start_upload(new);
         self.finish_writes().await
     }
 
+    /// Does the work of [`TierKeeper::cut`].
     async fn cut(&mut self, offset: Offset) -> Result<Offset, TierFailure> {
         let leader = self.leader;
         let head = self.leader.log.head();
-        // An earlier attempt has cut the store. What is open there has ended before the fork.
+        // An earlier attempt may have truncated the store already. A transaction that is open at
+        // the store's end then has its marker before the fork.
         let is_done =
             head.first_generation == head.generation && head.end == offset && head.start <= offset;
         let mut end = if is_done {
             offset
         } else {
-            self.stable_end(offset).await?
+            self.last_stable_offset_at(offset).await?
         };
         if planted::on("tier-cuts-within-a-transaction") {
             end = offset;
@@ -146,13 +153,13 @@ impl ManifestDraft<'_> {
         Ok(leader.log.head().end)
     }
 
-    /// Gives up the history that the store has after `fork`, so that the disks' one follows.
+    /// Discards the store's records from `fork` on, so that the records on the disks follow there.
     pub(super) async fn end_at_the_fork(&mut self, fork: Offset) -> Result<(), TierFailure> {
         self.truncate(fork).await?;
         self.commit(HeadChange::Adopt).await
     }
 
-    /// Removes the records from `end` on.
+    /// Removes the records from `end` on from the draft. An object that spans `end` is rewritten.
     async fn truncate(&mut self, end: Offset) -> Result<(), TierFailure> {
         let leader = self.leader;
         let mut open = OpenTransactions::default();
@@ -166,20 +173,20 @@ impl ManifestDraft<'_> {
             let at = self.manifest.entries.len() - 1;
             let is_kept = last.start <= end && self.manifest.start < end;
             if is_kept && last.is_page() {
-                self.open_page(at).await?;
+                self.expand_page(at).await?;
                 continue;
             }
             self.replace(at, &[]);
             if is_kept {
                 let index = leader.index_of(&last).await?;
-                let object = leader.part_of(&last, &index, last.start..end).await?;
+                let object = leader.copy_part_of(&last, &index, last.start..end).await?;
                 self.manifest
                     .end_at(last.start, OpenTransactions::default());
                 self.manifest.pass(&object);
                 open = self.manifest.open.clone();
                 if object.bytes() > 0 {
                     let aborted = index.aborted_within(object.offsets()).collect();
-                    self.append(object.finish(self.new_id(), aborted, last.newest_ms));
+                    self.append(object.finish(self.new_id(), aborted, last.newest_ms).into());
                 }
                 break;
             }
@@ -193,8 +200,9 @@ impl ManifestDraft<'_> {
         Ok(())
     }
 
-    /// The last stable offset of a log that ends at `offset`, as far as that is in the store.
-    async fn stable_end(&self, offset: Offset) -> Result<Offset, TierFailure> {
+    /// What the last stable offset would be if the log ended at `offset`. Only transactions that
+    /// begin in the store count.
+    async fn last_stable_offset_at(&self, offset: Offset) -> Result<Offset, TierFailure> {
         let leader = self.leader;
         let log = &self.leader.log;
         let manifest = &self.manifest;
@@ -204,14 +212,15 @@ impl ManifestDraft<'_> {
         let mut next = manifest.end;
         let mut open = manifest.open.clone();
         let after = offset..manifest.end;
-        let find = || log.poll_object(&manifest.entries, (&after, ANY_TIME));
+        let find = || log.poll_object(&manifest.entries, &after, ANY_TIME);
         if let Some(object) = log.until_ready(None, find).await? {
-            (next, open) = (object.start, leader.index_of(&object).await?.open.clone());
+            next = object.start;
+            open = leader.index_of(&object).await?.open.clone();
         }
         let mut end = offset.min(leader.led()?.partition.log_end());
         while next < end && open.first_offset().unwrap_or(next) < manifest.end {
             let slices = if next < manifest.end {
-                leader.read_uploaded(next..end).await?.0
+                leader.read_uploaded(next..end).await?.bufs
             } else {
                 leader.read_local(next..end, READ_BYTES).await?
             };

@@ -1,5 +1,5 @@
-//! Finds needless files by listing the store: those that a failure has left, and those of topics
-//! that are deleted or no longer tiered.
+//! Lists the store to find files that nothing uses: orphans that a failure has left, and the
+//! **retired** folders of topics that are deleted or no longer tiered.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -11,7 +11,7 @@ use streambus_metadata::tables::TierFolder;
 use streambus_planted as planted;
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_rules::tiers::{SweepTimer, TierJob};
-use streambus_shards::{now, sleep, yield_if_needed};
+use streambus_shards::{Instant, now, sleep, yield_if_needed};
 use streambus_tiers::{Entry, FileId, ListedFile, TopicFolder};
 
 use super::draft::TierLeader;
@@ -19,10 +19,20 @@ use super::failure::{FailureCause, TierFailure};
 use super::keeper::TierKeeper;
 use super::log::{Polled, TieredLog};
 
-/// How often the cleaner looks for retired folders.
+/// How often retired folders are checked, and how often a sweep checks for room in the garbage
+/// queue.
 const POLL_EVERY: Duration = Duration::from_secs(1);
-/// It empties a folder again at doubling intervals until this age, because uploads may land late.
+/// An upload may arrive after its folder was emptied. So a retired folder is emptied again at
+/// doubling intervals, until it has been retired for this long.
 const LATE_UPLOADS_END: Duration = Duration::from_mins(10);
+
+/// When to empty a retired folder again.
+#[derive(Clone, Copy)]
+struct EmptyingSchedule {
+    first_seen: Instant,
+    /// The time from `first_seen` to the next pass.
+    due_after: Duration,
+}
 
 impl TierLeader {
     /// Deletes the files of the partition that no head can name any more.
@@ -37,7 +47,8 @@ impl TierLeader {
         }
     }
 
-    /// Returns whether it has left some that it cannot judge yet.
+    /// Queues the orphans for deletion. Returns whether it has left unused files that a later
+    /// commit may still name.
     async fn delete_orphans(&self) -> Result<bool, TierFailure> {
         let log = &self.log;
         let bucket = &self.log.tiers.bucket;
@@ -45,24 +56,28 @@ impl TierLeader {
         if log.head().generation == 0 {
             return Ok(true);
         }
-        bucket.check_place().await?;
+        bucket.check_ownership().await?;
         let mut is_undecided = false;
-        let mut judge = async |names: Vec<String>| {
+        let mut collect_orphans = async |names: Vec<String>| {
             let mut orphans = Vec::new();
             for (file, name) in names
                 .into_iter()
                 .filter_map(|name| Some((ListedFile::parse(&name)?, name)))
             {
-                let manifest = log.current().ok_or_else(TierFailure::outdated)?;
+                let manifest = log.current_manifest().ok_or_else(TierFailure::outdated)?;
                 let is_named = match file.end {
                     _ if file.is_unfinished => false,
                     Some(end) => {
-                        log.until_ready(None, || log.poll_names(&manifest.entries, (file.id, end)))
-                            .await?
+                        log.until_ready(None, || {
+                            log.poll_is_listed(&manifest.entries, file.id, end)
+                        })
+                        .await?
                     }
                     None => file.id == manifest.id,
                 };
-                // A rival of the current manifest may still land, and a recovery may choose it.
+                // An unlisted manifest is an orphan up to the current generation. An unlisted
+                // object or page is one only before that generation: a rival of the current
+                // manifest may still arrive, and a recovery may choose it and need its files.
                 let mut is_decided =
                     file.id.generation < manifest.id.generation + u64::from(file.end.is_none());
                 if planted::on("tier-sweeps-what-may-be-committed") {
@@ -70,7 +85,9 @@ impl TierLeader {
                 }
                 let is_writing = log.leading.jobs.borrow().is_running(TierJob::Write);
                 is_undecided |= !is_named && !is_decided && !is_writing;
-                orphans.extend((!is_named && is_decided).then_some(name));
+                if !is_named && is_decided {
+                    orphans.push(name);
+                }
                 yield_if_needed().await;
             }
             while !log.tiers.garbage.has_room() {
@@ -81,19 +98,19 @@ impl TierLeader {
             Ok(())
         };
         for folder in log.folder.folders() {
-            bucket.list(&folder, &mut judge).await?;
+            bucket.list(&folder, &mut collect_orphans).await?;
         }
         Ok(is_undecided)
     }
 }
 
 impl TieredLog {
-    /// Whether these entries or their pages name the file with this id and end.
-    fn poll_names(self: &Rc<Self>, entries: &[Entry], (id, end): (FileId, Offset)) -> Polled<bool> {
+    /// Whether `entries` or their pages list the file with this id and end offset.
+    fn poll_is_listed(self: &Rc<Self>, entries: &[Entry], id: FileId, end: Offset) -> Polled<bool> {
         match entries.iter().find(|entry| entry.end >= end) {
             Some(page) if page.is_page() && page.id != id => {
                 let inner = ready!(self.poll_page(page))?;
-                self.poll_names(&inner, (id, end))
+                self.poll_is_listed(&inner, id, end)
             }
             found => Poll::Ready(Ok(found.is_some_and(|entry| entry.id == id))),
         }
@@ -101,17 +118,16 @@ impl TieredLog {
 }
 
 impl TierKeeper {
-    /// Empties the retired folders, while this is the first node in service, and gives the marker
-    /// the newest key. Runs on one core.
-    pub(super) async fn empty_retired(self: Rc<Self>) {
-        // When each folder was first seen, and its age at the next pass.
+    /// Empties the retired folders, if no node with a lower id is in service. Also rewrites the
+    /// store's marker when there is a new encryption key. Runs on core 0.
+    pub(super) async fn empty_retired_folders(self: Rc<Self>) {
         let mut passes = BTreeMap::new();
         loop {
             sleep(POLL_EVERY).await;
             if self.tiers.bucket.has_outdated_marker() {
                 // A failure is logged, and the next pass tries again.
                 let _ = self.tiers.bucket.check_upload().await;
-                let _ = self.tiers.bucket.check_place().await;
+                let _ = self.tiers.bucket.check_ownership().await;
             }
             let retired: Vec<_> = self.image.with(|image| {
                 let is_first = !image
@@ -124,20 +140,31 @@ impl TierKeeper {
             });
             passes.retain(|key, _| retired.binary_search(key).is_ok());
             for key in retired {
-                let (seen, due) = *passes.entry(key).or_insert((now(), Duration::ZERO));
-                let age = seen.elapsed();
-                if age >= due {
-                    let is_empty = match self.empty(key).await {
-                        // Another cluster may need the files. The folder waits without ageing.
+                let schedule = *passes.entry(key).or_insert(EmptyingSchedule {
+                    first_seen: now(),
+                    due_after: Duration::ZERO,
+                });
+                let age = schedule.first_seen.elapsed();
+                if age >= schedule.due_after {
+                    let (topic, era) = key;
+                    let is_empty = match self.empty_folder(topic, era).await {
+                        // Another cluster may need the files. The folder's schedule starts over.
                         Err(refusal) if refusal.cause == FailureCause::Conflict => {
                             passes.remove(&key);
                             break;
                         }
                         emptied => emptied.is_ok(),
                     };
-                    passes.insert(key, (seen, age + age.clamp(POLL_EVERY, LATE_UPLOADS_END)));
+                    let due_after = age + age.clamp(POLL_EVERY, LATE_UPLOADS_END);
+                    passes.insert(
+                        key,
+                        EmptyingSchedule {
+                            due_after,
+                            ..schedule
+                        },
+                    );
                     if is_empty && age >= LATE_UPLOADS_END {
-                        // Otherwise the next pass asks again.
+                        // If the command fails, the next pass sends it again.
                         self.heads.submit(ForgetTierFolder(key).into()).await;
                     }
                 }
@@ -146,9 +173,10 @@ impl TierKeeper {
         }
     }
 
-    async fn empty(&self, (topic, era): (TopicId, u64)) -> Result<(), TierFailure> {
+    /// Deletes all files of one era of a topic.
+    async fn empty_folder(&self, topic: TopicId, era: u64) -> Result<(), TierFailure> {
         let bucket = &self.tiers.bucket;
-        bucket.check_place().await?;
+        bucket.check_ownership().await?;
         for folder in self
             .image
             .with(|image| TopicFolder::new(image.cluster_id(), topic, era))

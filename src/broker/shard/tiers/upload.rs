@@ -22,24 +22,25 @@ use super::uptime;
 use crate::hosted::HostedPartition;
 use crate::reader::BatchRead;
 
-/// The partitions of a core that write to the store at a time.
+/// The most partitions of a core that write to the store at a time.
 const WRITERS_MAX: usize = 32;
-/// What a consumer fetches of a partition by default.
+/// A block is the unit of a download. This is Kafka's default `max.partition.fetch.bytes`.
 const BLOCK_BYTES_MAX: usize = 1 << 20;
-/// A little more than a stride of a table, which then is read once.
+/// The size of one read from the local log. It is a little more than a stride of a table, so that
+/// no stride is read twice.
 pub(super) const READ_BYTES: usize = 9 << 17;
 
 impl TierLeader {
-    /// Whether there is something to write, or to look at.
+    /// Whether the leader must check its head, upload records, or write a new manifest.
     pub(super) fn has_work(&self, led: &HostedPartition) -> bool {
         if led.mirror.state.is_unsettled() {
             return false;
         }
-        !self.is_reconciled() || self.plan(led).is_some() || self.is_manifest_outdated(led)
+        !self.is_reconciled() || self.plan_upload(led).is_some() || self.is_manifest_outdated(led)
     }
 
-    /// The records to upload now.
-    fn plan(&self, led: &HostedPartition) -> Option<UploadPlan> {
+    /// The records to upload now. `None` if no upload is due.
+    fn plan_upload(&self, led: &HostedPartition) -> Option<UploadPlan> {
         let keeper = &self.keeper;
         let log = &self.log;
         let key = self.log.key();
@@ -56,19 +57,19 @@ impl TierLeader {
         } else {
             DiskRoom::Spent
         };
-        // Only uploaded records can be freed, so a disk that fills ends the lag.
+        // Only uploaded records can be freed, so `remote.copy.lag.*` is ignored on a tight disk.
         let may_lag = !keeper.space.is_tight(led.lane())
             && keeper.image.with(|image| image.version()) >= FIFTH_VERSION;
         let settings = led.settings();
         let lag = CopyLag(settings.remote_copy_lag_ms, settings.remote_copy_lag_bytes);
         let lag = lag.limits(settings.effective_local_retention());
-        let ripe_end = lag.filter(|_| may_lag).map(|limits| {
+        let uploadable_end = lag.filter(|_| may_lag).map(|limits| {
             let end = led.partition.high_watermark();
             let now_ms = keeper.clock.early_ms();
-            let ripe = led.lane().surplus_end(key, limits, end, now_ms);
-            ripe.unwrap_or_default()
+            let uploadable = led.lane().surplus_end(key, limits, end, now_ms);
+            uploadable.unwrap_or_default()
         });
-        log.leading.ripe_end.set(ripe_end);
+        log.leading.uploadable_end.set(uploadable_end);
         let facts = UploadFacts {
             waiting: led.waiting_offsets(log),
             stable_end: stable_end.min(led.partition.durable_end()),
@@ -83,19 +84,22 @@ impl TierLeader {
             |at| led.lane().bytes_from(key, at),
             uptime(),
         );
-        // Until then, the marker of a transaction that seems stable may be uncommitted.
+        // A new leader may not know the high watermark yet. A transaction may then seem stable
+        // although its marker is not committed.
         plan.filter(|_| keeper.lease.knows_the_end(led))
     }
 
+    /// Whether a new manifest is due even without new records.
     fn is_manifest_outdated(&self, led: &HostedPartition) -> bool {
         let log = &self.log;
         let leading = &self.log.leading;
         let head = self.log.head();
-        let Some(manifest) = log.current() else {
+        let Some(manifest) = log.current_manifest() else {
             return head.generation > 0;
         };
-        let is_described = leading.is_described.get() || manifest.topic == self.topic_facts();
-        leading.is_described.set(is_described);
+        let has_current_topic =
+            leading.has_current_topic.get() || manifest.topic == self.topic_facts();
+        leading.has_current_topic.set(has_current_topic);
         let first = manifest.entries.first();
         let must_erase = leading.first_object.borrow_mut().is_due_for_erasure(
             first.filter(|it| !it.is_page()).map(|it| it.start..it.end),
@@ -103,14 +107,15 @@ impl TierLeader {
             (uptime(), log.tiers.clean_up_after.get()),
         );
         let key = log.tiers.bucket.newest_key();
-        !is_described
+        !has_current_topic
             || must_erase
             || manifest.start < head.start
             || manifest.end < led.partition.log_start()
             // Tiering was turned on again after the release of the head.
             || (head.end < manifest.end && log.mode.get() != UploadMode::Leaving)
             || first.is_some_and(|it| it.end <= head.start && log.tiers.garbage.has_room())
-            // Otherwise a quiet partition would need its old key forever.
+            // The manifest has an old encryption key. An idle partition would need that key
+            // forever.
             || (key.is_some() && leading.manifest_key.get() != (manifest.id, key))
     }
 
@@ -121,25 +126,30 @@ impl TierLeader {
             written = self.write_manifest().await;
             self.log.leading.problem.take();
         }
-        self.log.note_write(written.map(drop));
+        self.log.record_write_result(written.map(drop));
     }
 
-    /// Does what is due, with one manifest. Returns whether more is due at once.
+    /// Writes and commits one manifest. Returns whether the next one is due at once.
     async fn write_manifest(&self) -> Result<bool, TierFailure> {
         self.reconcile().await?;
         let _permit = self.keeper.permits.writers.take(1, || WRITERS_MAX).await;
-        let mut draft = self.draft().await?;
-        let worked = draft.extend().await;
-        worked.inspect_err(|_| draft.give_up())
+        let mut draft = self.begin_draft().await?;
+        let has_more = draft.upload_and_commit().await;
+        if has_more.is_err() {
+            draft.abandon();
+        }
+        has_more
     }
 
     /// Waits until the core has memory for objects of this size.
-    pub(super) async fn reserve(&self, bytes: usize) -> Permit<'_> {
+    pub(super) async fn reserve_memory(&self, bytes: usize) -> Permit<'_> {
         let all = OBJECTS_MAX * self.log.tiers.limits.get().object_bytes;
         let memory = &self.keeper.permits.upload_bytes;
         memory.take(bytes.min(all), || all).await
     }
 
+    /// An empty object that begins at `start`, with memory for about `bytes` of batches. `open` has
+    /// the transactions that are open at `start`.
     pub(super) fn new_object(
         &self,
         start: Offset,
@@ -147,12 +157,12 @@ impl TierLeader {
         bytes: usize,
     ) -> ObjectWriter {
         let block_bytes = BLOCK_BYTES_MAX.min(self.log.tiers.limits.get().object_bytes / 4);
-        // Growing would copy all of it in one step. Pages that stay unused cost nothing.
+        // Growing the buffer would copy it without yielding. Untouched memory pages cost nothing.
         ObjectWriter::new(start, open, block_bytes, bytes + 2 * READ_BYTES.min(bytes))
     }
 
     /// Adds batches to an object.
-    pub(super) async fn copy(
+    pub(super) async fn copy_batches(
         &self,
         slices: &[Buf],
         object: &mut ObjectWriter,
@@ -165,7 +175,8 @@ impl TierLeader {
         Ok(())
     }
 
-    /// The next local batches. There are none if the end is within the next batch, or in a gap.
+    /// Reads whole batches within `offsets` from the local log. Returns none if `offsets` ends
+    /// within the first batch, or before it.
     pub(super) async fn read_local(
         &self,
         offsets: Range<Offset>,
@@ -184,6 +195,7 @@ impl TierLeader {
         }
     }
 
+    /// Logs and counts a failure to read the local log.
     fn unreadable(&self, offset: Offset, why: &dyn Display) -> TierFailure {
         let name = self.keeper.image.name_of(self.log.key());
         let message = format!("cannot upload {name} from offset {offset}: {why}");
@@ -195,13 +207,19 @@ impl TierLeader {
 }
 
 impl ManifestDraft<'_> {
-    async fn extend(&mut self) -> Result<bool, TierFailure> {
+    /// Drops expired files, erases deleted records, uploads new records, and commits the result.
+    /// Returns whether more records may be due.
+    async fn upload_and_commit(&mut self) -> Result<bool, TierFailure> {
         let leader = self.leader;
         let leading = &self.leader.log.leading;
         let (plan, is_outdated, local_start) = {
             let led = leader.led()?;
             let is_outdated = leader.is_manifest_outdated(&led);
-            (leader.plan(&led), is_outdated, led.partition.log_start())
+            (
+                leader.plan_upload(&led),
+                is_outdated,
+                led.partition.log_start(),
+            )
         };
         if self.manifest.end < local_start {
             tracing::warn!(
@@ -214,7 +232,7 @@ impl ManifestDraft<'_> {
         }
         self.drop_expired().await?;
         if leading.first_object.borrow_mut().begin_erasure(uptime()) {
-            Box::pin(self.erase()).await?;
+            Box::pin(self.erase_deleted_records()).await?;
             leading.first_object.borrow_mut().erased();
         }
         let from = self.manifest.end;
@@ -232,8 +250,8 @@ impl ManifestDraft<'_> {
         is_behind
     }
 
-    /// Returns whether more records may be due. After a failure, the manifest has the objects that
-    /// are whole.
+    /// Uploads the objects of a plan. Returns whether more records may be due. After a failure, the
+    /// manifest has the objects before the failed one.
     async fn upload_all(&mut self, plan: UploadPlan) -> Result<bool, TierFailure> {
         let object_bytes = self.leader.log.tiers.limits.get().object_bytes;
         // The size of a tail is an estimate.
@@ -241,17 +259,18 @@ impl ManifestDraft<'_> {
         left = left.min(OBJECTS_MAX * object_bytes);
         let leader = self.leader;
         let mut has_more = Ok(true);
-        let _memory = leader.reserve(left).await;
+        let _memory = leader.reserve_memory(left).await;
         while left > 0 && matches!(has_more, Ok(true)) {
-            has_more = self.upload(plan.until, left.min(object_bytes)).await;
+            has_more = self.upload_object(plan.until, left.min(object_bytes)).await;
             left = left.saturating_sub(object_bytes);
         }
         self.finish_writes().await?;
         Ok(has_more? && self.manifest.end < plan.until)
     }
 
-    /// Begins to upload the next object, of about this size. Returns whether there was one.
-    async fn upload(&mut self, until: Offset, bytes: usize) -> Result<bool, TierFailure> {
+    /// Begins to upload the next object, of about `bytes`. Returns `false` if there are no records
+    /// for it.
+    async fn upload_object(&mut self, until: Offset, bytes: usize) -> Result<bool, TierFailure> {
         let leader = self.leader;
         let from = self.manifest.end;
         let mut object = leader.new_object(from, self.manifest.open.clone(), bytes);
@@ -265,7 +284,7 @@ impl ManifestDraft<'_> {
             if slices.is_empty() {
                 break;
             }
-            leader.copy(&slices, &mut object).await?;
+            leader.copy_batches(&slices, &mut object).await?;
         }
         if object.bytes() == 0 {
             return Ok(false);
@@ -286,7 +305,7 @@ impl ManifestDraft<'_> {
         }
         let id = self.new_id();
         let now_ms = leader.keeper.clock.late_ms();
-        self.extend_with(object, |object| object.finish(id, aborted, now_ms));
+        self.extend_with(object, |object| object.finish(id, aborted, now_ms).into());
         Ok(true)
     }
 }
