@@ -1,4 +1,5 @@
-//! Tells the coordinator whether records wait here for a member that fetches somewhere else.
+//! Tells the coordinator whether records wait here for a member that is fetching from another
+//! broker.
 
 use std::time::Duration;
 
@@ -10,12 +11,13 @@ use super::LedGroup;
 use super::partition::LedShare;
 use crate::waiters::End;
 
-/// When a watch ends that lacks a partition. The next one tries to open it.
+/// A watch ends after this time if one of its partitions is not open. The next watch tries to open
+/// the partition again.
 const REOPEN_AFTER: Duration = Duration::from_millis(200);
 
 impl LedGroup {
     /// About how many records a member could get now.
-    pub(super) fn waiting(&self, share: &LedShare) -> i64 {
+    pub(super) fn waiting_records(&self, share: &LedShare) -> i64 {
         let Some(led) = self.led(share).ok().filter(|_| share.writes.may_lend()) else {
             return 0;
         };
@@ -24,7 +26,11 @@ impl LedGroup {
         state.as_ref().map_or(0, |state| state.waiting(end.0))
     }
 
-    /// Returns the sum of the first waiting offsets once it differs from `seen`, or after `wait`.
+    /// A long poll on the backlog of these partitions. Returns a mark once that differs from
+    /// `seen`, or after `wait`.
+    ///
+    /// The mark is the sum of the next offsets of the partitions that have waiting records, so it
+    /// changes when any of them is served. `None` means that no records wait.
     pub(crate) async fn watch_backlog(
         &self,
         keys: Vec<PartitionKey>,
@@ -42,11 +48,11 @@ impl LedGroup {
             let mut changes = Vec::new();
             let mut mark = None::<i64>;
             for key in &keys {
-                shares.extend(self.find(*key));
+                shares.extend(self.find_share(*key));
                 yield_if_needed().await;
             }
             for share in &shares {
-                if self.waiting(share) > 0
+                if self.waiting_records(share) > 0
                     && let Some(next) = share.next_offset()
                 {
                     mark = Some(mark.unwrap_or(0).wrapping_add(next));
@@ -67,7 +73,7 @@ impl LedGroup {
                 let open: Vec<_> = shares.iter().map(|share| share.key).collect();
                 self.await_records(&open, 1).await;
             };
-            // The loop looks again either way.
+            // The loop checks again, whether it was woken or has timed out.
             let _ = timeout(deadline.since(now()), woken).await;
         }
     }

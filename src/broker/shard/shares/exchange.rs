@@ -1,4 +1,4 @@
-//! A member's request on the core that leads its partitions.
+//! Serves a member's `ShareFetch` or `ShareAcknowledge`, on the core that leads its partitions.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -11,42 +11,56 @@ use streambus_shards::{Instant, now, timeout, yield_if_needed};
 use streambus_storage::PartitionKey;
 
 use super::LedGroup;
-use super::partition::{LedShare, STATE_BYTES_MAX};
+use super::partition::{LedShare, PendingWrite, STATE_BYTES_MAX};
 use crate::asks::{ShareItem, ShareOutcome, ShareTerms};
 use crate::waiters::{End, FetchWait};
 
-/// How long acknowledgements wait for their commit, as in Kafka. They may still take effect later.
+/// How long acknowledgements wait for their commit, as in Kafka. After a timeout, they may still
+/// take effect.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(5);
-/// How long the first fetch of a partition waits for the coordinator, whatever its own limit is.
+/// How long the first fetch of a partition waits for the coordinator, whatever its `max_wait_ms`.
 const OPEN_WAIT_MAX: Duration = Duration::from_secs(1);
 
-/// A partition, and the number of a change that must become durable.
-type PendingWrite = (Rc<LedShare>, i64);
+/// The result of [`LedGroup::open`].
+pub(super) struct OpenedShare {
+    share: Rc<LedShare>,
+    /// Whether the request should wait until the coordinator has loaded or confirmed the state.
+    awaits_coordinator: bool,
+}
 
 impl LedGroup {
-    /// Applies the acknowledgements, and reads the next records while those are stored.
+    /// Applies a request's acknowledgements, and acquires the next records while the
+    /// acknowledgements are being stored. Returns one outcome for each item.
     pub(crate) async fn exchange(
         &self,
         mut terms: ShareTerms,
         items: &[ShareItem],
     ) -> Vec<ShareOutcome> {
-        // During a long outage of the coordinator, a wait would only hold up the connection.
+        // The deadlines count from the start of an outage of the coordinator. During a long outage,
+        // waiting would only block the connection.
         let began = self.refused_since.get().unwrap_or_else(now);
         let mut writes = Vec::new();
         let mut shares = Vec::new();
         for item in items {
             writes.push(self.acknowledge(&terms, item));
-            shares.push(item.is_wanted.then(|| self.open(item.key, item.is_new)));
+            let opened = if item.is_wanted {
+                Some(self.open(item.key, item.is_new))
+            } else {
+                None
+            };
+            shares.push(opened);
             yield_if_needed().await;
         }
         let mut outcomes = Vec::with_capacity(items.len());
         for share in shares {
             let mut outcome = ShareOutcome::default();
             let share = match share {
-                Some(Ok((share, true))) => {
-                    Some(Box::pin(self.confirmed(share, began + OPEN_WAIT_MAX)).await)
-                }
-                other => other.map(|opened| opened.map(|(share, _)| share)),
+                Some(Ok(opened)) if opened.awaits_coordinator => Some(
+                    Box::pin(self.await_coordinator(opened.share, began + OPEN_WAIT_MAX)).await,
+                ),
+                Some(Ok(opened)) => Some(Ok(opened.share)),
+                Some(Err(code)) => Some(Err(code)),
+                None => None,
             };
             let lent = match share {
                 Some(Ok(share)) if terms.allowance.records > 0 && share.writes.may_lend() => {
@@ -54,11 +68,12 @@ impl LedGroup {
                 }
                 Some(Err(code)) => Err(code),
                 Some(Ok(share)) => {
-                    outcome.waiting = self.waiting(&share);
+                    outcome.waiting = self.waiting_records(&share);
                     Ok(())
                 }
                 None => Ok(()),
             };
+            // Records that the member has acquired must reach it, even if a later read failed.
             outcome.error = lent
                 .err()
                 .filter(|_| outcome.acquired.is_empty())
@@ -76,6 +91,8 @@ impl LedGroup {
         outcomes
     }
 
+    /// Applies the acknowledgements of one partition. If the session ends, this also releases the
+    /// member's other records. Returns the change that must be durable before the response.
     fn acknowledge(
         &self,
         terms: &ShareTerms,
@@ -84,11 +101,11 @@ impl LedGroup {
         if item.acknowledgements.is_empty() && !terms.is_final {
             return Ok(None);
         }
-        let Some(share) = self.find(item.key) else {
+        let Some(share) = self.find_share(item.key) else {
             self.shard.partitions.led_in_epoch(item.key, -1)?;
             return Err(ErrorCode::InvalidRecordState);
         };
-        let applied = self.change(&share, |state| {
+        let applied = self.update_state(&share, |state| {
             let now = now().since_start();
             let applied = state.acknowledge(terms.holder, &item.acknowledgements, now);
             if terms.is_final {
@@ -101,21 +118,23 @@ impl LedGroup {
             return Ok(None);
         }
         let change = share.writes.last_change();
-        Ok(Some((share, change)))
+        Ok(Some(PendingWrite { share, change }))
     }
 
-    /// The group's state in a partition, and whether the coordinator is now asked about it.
-    pub(super) fn open(
-        &self,
-        key: PartitionKey,
-        is_new: bool,
-    ) -> Result<(Rc<LedShare>, bool), ErrorCode> {
-        if let Some(share) = self.find(key) {
+    /// Finds the group's state in a partition, or begins to load it from the coordinator.
+    ///
+    /// `is_new` says that the partition has just joined the member's session. The group may have
+    /// been reset before that, so lending pauses until the coordinator confirms the state.
+    pub(super) fn open(&self, key: PartitionKey, is_new: bool) -> Result<OpenedShare, ErrorCode> {
+        if let Some(share) = self.find_share(key) {
             if is_new && share.state.borrow().is_some() {
-                self.store(&share);
-                share.writes.doubt();
+                self.schedule_store(&share);
+                share.writes.pause_lending_until_stored();
             }
-            return Ok((share, is_new));
+            return Ok(OpenedShare {
+                share,
+                awaits_coordinator: is_new,
+            });
         }
         let led = self.shard.partitions.led_in_epoch(key, -1)?;
         let memory = &self.shard.coordinators.shares.state_bytes;
@@ -131,22 +150,26 @@ impl LedGroup {
         let share = Rc::new(LedShare::new(key, led.partition.leader_epoch(), memory));
         self.partitions.borrow_mut().insert(key, Rc::clone(&share));
         self.enqueue(&share);
-        Ok((share, true))
+        Ok(OpenedShare {
+            share,
+            awaits_coordinator: true,
+        })
     }
 
-    /// Waits for the coordinator. If the group was reset, it opens the partition again.
-    async fn confirmed(
+    /// Waits until the coordinator has confirmed the state, or until the deadline. If the state is
+    /// fenced, as after a reset of the group, this opens the partition once more.
+    async fn await_coordinator(
         &self,
         share: Rc<LedShare>,
         deadline: Instant,
     ) -> Result<Rc<LedShare>, ErrorCode> {
         let wait = async |share: Rc<LedShare>| {
-            let answer = timeout(deadline.since(now()), share.writes.confirmed()).await;
+            let answer = timeout(deadline.since(now()), share.writes.wait_until_lendable()).await;
             answer.unwrap_or(Ok(())).map(|()| share)
         };
         let key = share.key;
         match wait(share).await {
-            Err(ErrorCode::NotLeaderOrFollower) => wait(self.open(key, false)?.0).await,
+            Err(ErrorCode::NotLeaderOrFollower) => wait(self.open(key, false)?.share).await,
             other => other,
         }
     }
@@ -158,7 +181,7 @@ impl LedGroup {
         let mut entries = Vec::with_capacity(2 * keys.len());
         for key in keys {
             yield_if_needed().await;
-            let (Some(share), Some(led)) = (self.find(*key), self.shard.partitions.led(*key))
+            let (Some(share), Some(led)) = (self.find_share(*key), self.shard.partitions.led(*key))
             else {
                 return;
             };
@@ -170,8 +193,9 @@ impl LedGroup {
             else {
                 continue;
             };
-            let seen = led.end(end);
-            // Records that have left the memory, or come again, have waited long enough.
+            let visible_end = led.end(end);
+            // Do not wait for `bytes_min` if the next record is redelivered, or is so old that it
+            // has left the memtables.
             let is_old = || {
                 share
                     .state
@@ -180,23 +204,33 @@ impl LedGroup {
                     .is_some_and(|state| next.0 < state.end())
                     || led.lane().bytes_between(*key, next, next.next()) == 0
             };
-            // Each record has more than a byte, so the count need not go further.
-            let far = Offset(next.0.saturating_add_unsigned(bytes_min as u64));
-            if next < seen
-                && (is_old() || fetch.found(led.lane().bytes_between(*key, next, seen.min(far))))
+            // Each record has more than one byte, so `bytes_min` offsets are enough to count.
+            let count_end = Offset(next.0.saturating_add_unsigned(bytes_min as u64));
+            if next < visible_end
+                && (is_old()
+                    || fetch.found(led.lane().bytes_between(
+                        *key,
+                        next,
+                        visible_end.min(count_end),
+                    )))
             {
                 return;
             }
-            entries.push(led.waiters().add_fetch(&fetch, end, seen, usize::MAX));
+            entries.push(
+                led.waiters()
+                    .add_fetch(&fetch, end, visible_end, usize::MAX),
+            );
         }
         fetch.woken().await;
     }
 }
 
-async fn await_write((share, change): PendingWrite, deadline: Instant, outcome: &mut ShareOutcome) {
-    match timeout(deadline.since(now()), share.writes.stored(change)).await {
+/// Waits until acknowledgements are durable. Otherwise, it puts the error into `outcome`.
+async fn await_write(write: PendingWrite, deadline: Instant, outcome: &mut ShareOutcome) {
+    let stored = write.share.writes.wait_until_stored(write.change);
+    match timeout(deadline.since(now()), stored).await {
         Ok(Ok(())) => {}
-        // The new locks have ended with the state.
+        // The state is closed, so the member does not hold the records that it has just acquired.
         Ok(Err(code)) => {
             *outcome = ShareOutcome {
                 error: code,

@@ -1,4 +1,4 @@
-//! Finds the batches for the offsets that the rules lend to a member.
+//! Lets a member acquire records, and adds their batches to its response.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -11,40 +11,59 @@ use streambus_shards::{Buf, now, yield_if_needed};
 
 use super::LedGroup;
 use super::partition::LedShare;
-use super::window::BatchWindow;
+use super::window::{BatchWindow, WindowStep};
 use crate::asks::{ShareOutcome, ShareTerms};
 use crate::waiters::End;
 
-/// New records are read ahead by a little more than a stride of a table, which then needs no copy.
+/// How far new records are read ahead: a little more than a stride of a table, which is then read
+/// without a copy.
 const AHEAD_BYTES: usize = 9 << 17;
-/// The most that all groups of a core keep of such reads.
+/// The most bytes that all groups of a core keep of what they have read ahead.
 const CORE_AHEAD_BYTES_MAX: usize = 64 << 20;
 /// The size of a read that serves only one response.
 const SINGLE_USE_BYTES: usize = 128 << 10;
-/// The most reads of one partition for a response. All may find only aborted records.
+/// The most reads of one partition for one response. Each may find only aborted records.
 const READS_MAX: usize = 32;
 
-/// What a response has got of one partition so far.
+/// The records of one partition that a member has acquired so far, for one response.
 struct Loan<'a> {
     terms: &'a mut ShareTerms,
     outcome: &'a mut ShareOutcome,
-    /// One time for all locks, so that their ranges join.
+    /// All locks of the response begin at this time, so that adjacent ranges can be merged.
     began: Duration,
-    /// The ranges of a response ascend.
+    /// The least offset that may be acquired next, because the ranges of a response must ascend.
     from: i64,
-    /// The end of the last batch in the response.
+    /// The offset after the last batch in the response.
     batch_end: i64,
-    /// The batches for records that were delivered before, and for new ones.
-    windows: [Option<BatchWindow>; 2],
+    /// The batches of records that were delivered before.
+    redelivered: Option<BatchWindow>,
+    /// The batches of records that were never delivered.
+    undelivered: Option<BatchWindow>,
+}
+
+/// A read from the log that a [`Loan`] needs in order to go on.
+struct NeededRead {
+    from: i64,
+    /// Whether the records were never delivered.
+    is_new: bool,
 }
 
 impl Loan<'_> {
-    /// Acquires what the windows have. Returns the offset to read next, and whether it is new.
-    fn fill(
+    fn window(&mut self, is_new: bool) -> &mut Option<BatchWindow> {
+        if is_new {
+            &mut self.undelivered
+        } else {
+            &mut self.redelivered
+        }
+    }
+
+    /// Acquires the records that the windows have, among the offsets of `log`. Returns the next
+    /// read, or `None` if the response is full or no record is left.
+    fn acquire_from_windows(
         &mut self,
         state: &mut SharePartition,
         log: Range<i64>,
-    ) -> Result<Option<(i64, bool)>, ErrorCode> {
+    ) -> Result<Option<NeededRead>, ErrorCode> {
         state.elapsed(self.began);
         state.skip(0..log.start);
         while self.terms.allowance.records > 0
@@ -52,13 +71,14 @@ impl Loan<'_> {
             && next < log.end
         {
             let is_new = next == state.end();
-            let Some(window) = self.windows[usize::from(is_new)]
+            let Some(window) = self
+                .window(is_new)
                 .as_mut()
                 .filter(|window| window.has(next))
             else {
-                return Ok(Some((next, is_new)));
+                return Ok(Some(NeededRead { from: next, is_new }));
             };
-            let (batch, end) = window.advance_to(next)?;
+            let WindowStep { batch, end } = window.advance_to(next)?;
             let Some(batch) = batch else {
                 state.skip(next..end);
                 continue;
@@ -67,7 +87,7 @@ impl Loan<'_> {
                 self.terms.allowance.records = 0;
                 break;
             }
-            let (offsets, count) = state.acquire(
+            let (offsets, deliveries) = state.acquire(
                 next..end,
                 self.terms.holder,
                 &mut self.terms.allowance,
@@ -75,18 +95,21 @@ impl Loan<'_> {
             );
             self.from = offsets.end;
             match self.outcome.acquired.last_mut() {
-                Some((last, same)) if (last.end, *same) == (offsets.start, count) => {
+                Some((last, last_deliveries))
+                    if last.end == offsets.start && *last_deliveries == deliveries =>
+                {
                     last.end = offsets.end;
                 }
-                _ => self.outcome.acquired.push((offsets, count)),
+                _ => self.outcome.acquired.push((offsets, deliveries)),
             }
         }
-        // An idle partition keeps no memory of the log alive.
-        self.windows[1].take_if(|window| !window.has(state.end()));
+        // Drop a window that is used up, so that an idle partition holds no batches in memory.
+        self.undelivered.take_if(|window| !window.has(state.end()));
         Ok(None)
     }
 
-    /// Whether the response has the batch now. Only its first batch may exceed its size.
+    /// Adds a batch to the response, unless it is already the last one there. Returns `false` if
+    /// the batch does not fit. The first batch of a response always fits.
     fn add_batch(&mut self, batch: Buf, end: i64) -> bool {
         if end == self.batch_end {
             return true;
@@ -105,7 +128,8 @@ impl Loan<'_> {
 }
 
 impl LedGroup {
-    /// Adds records to `outcome`, and subtracts them from `terms`. It may fail after some.
+    /// Lets a member acquire records of one partition. Adds them to `outcome`, and subtracts them
+    /// from `terms`. After an error, `outcome` still has the records acquired before it.
     pub(super) async fn lend(
         &self,
         share: &Rc<LedShare>,
@@ -127,12 +151,13 @@ impl LedGroup {
             began: now().since_start(),
             from: 0,
             batch_end: 0,
-            windows: [None, ahead],
+            redelivered: None,
+            undelivered: ahead,
         };
         for _ in 0..READS_MAX {
             let log = {
                 let led = self.led(share)?;
-                // Another leader may lend the same records.
+                // Without a sure lease, another leader may be lending the same records.
                 if self.shard.lease.certainty_of(&led) != Certainty::Sure {
                     return Err(ErrorCode::OffsetNotAvailable);
                 }
@@ -141,10 +166,8 @@ impl LedGroup {
             if loan.outcome.acquired.is_empty() {
                 loan.began = now().since_start();
             }
-            let Some((from, is_new)) = self
-                .change(share, |state| loan.fill(state, log))
-                .unwrap_or(Ok(None))?
-            else {
+            let acquired = self.update_state(share, |state| loan.acquire_from_windows(state, log));
+            let Some(NeededRead { from, is_new }) = acquired.unwrap_or(Ok(None))? else {
                 break;
             };
             if is_new && !share.may_grow() {
@@ -155,13 +178,13 @@ impl LedGroup {
             } else {
                 SINGLE_USE_BYTES
             };
-            loan.windows[usize::from(is_new)] =
-                Some(self.read(share, from, bytes_max, isolation).await?);
+            let window = self.read_window(share, from, bytes_max, isolation).await?;
+            *loan.window(is_new) = Some(window);
             yield_if_needed().await;
         }
         share
             .window
-            .set(loan.windows[1].take().filter(|_| may_keep));
+            .set(loan.undelivered.take().filter(|_| may_keep));
         Ok(())
     }
 }

@@ -1,7 +1,7 @@
 //! Writes a dead letter for each record that was rejected or has used up its deliveries (KIP-1191).
 //!
-//! Such a record stays unfinished until its letter is committed. So no letter is lost, and a change
-//! of the leader may write one twice.
+//! A **letter** is a record in the group's dead-letter topic. A dead record stays unfinished until
+//! its letter is committed. So no letter is lost, but a change of the leader may write one twice.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -25,24 +25,30 @@ use streambus_storage::PartitionKey;
 
 use super::LedGroup;
 use super::partition::LedShare;
-use super::window::BatchWindow;
+use super::window::{BatchWindow, WindowStep};
 use crate::quotas::messages::QuotaOwner;
 use crate::remote_asks;
 use crate::tiers::SHARE_GROUPS;
 
-/// A batch ends at this many letters or bytes.
+/// A batch of letters is full at this many letters or bytes.
 const LETTERS_MAX: usize = 256;
 const BATCH_BYTES_MAX: usize = 512 << 10;
 const READ_BYTES: usize = 128 << 10;
 const RETRY_AFTER: Duration = Duration::from_secs(1);
 const HEADER_PREFIX: &[u8] = b"__dlq.errors.";
 
-/// The offset of a record, its deliveries, and why it is dead.
-type DeadRecord = (i64, i16, Fate);
+/// A record that needs a letter.
+#[derive(Clone, Copy)]
+struct DeadRecord {
+    offset: i64,
+    deliveries: i16,
+    /// Why the record is dead.
+    fate: Fate,
+}
 
 /// Why a letter has no copy of its record.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum NoCopy {
+enum MissingCopyReason {
     NotAsked,
     Deleted,
     Compacted,
@@ -50,43 +56,50 @@ enum NoCopy {
     TooLarge,
 }
 
-impl NoCopy {
-    /// Tells the letter apart from that of a record without a value.
+impl MissingCopyReason {
+    /// The end of the letter's message. It distinguishes a missing copy from the copy of a record
+    /// without a value.
     fn note(self) -> &'static str {
         match self {
-            NoCopy::NotAsked => "",
-            NoCopy::Deleted | NoCopy::Compacted => "; not copied: its topic no longer has it",
-            NoCopy::Undecodable => "; not copied: its batch can't be decoded",
-            NoCopy::TooLarge => "; not copied: it exceeds max.message.bytes of this topic",
+            MissingCopyReason::NotAsked => "",
+            MissingCopyReason::Deleted | MissingCopyReason::Compacted => {
+                "; not copied: its topic no longer has it"
+            }
+            MissingCopyReason::Undecodable => "; not copied: its batch can't be decoded",
+            MissingCopyReason::TooLarge => {
+                "; not copied: it exceeds max.message.bytes of this topic"
+            }
         }
     }
 }
 
-/// A batch with the letters for the first of some dead records.
+/// Builds one batch of letters, for as many dead records as fit.
 struct LetterBatch<'a> {
     batch: BatchBuilder,
     /// The records that have no letter yet. Empty once the batch is full.
     left: &'a [DeadRecord],
     /// The number of records that have their letter, or need none.
     done: usize,
+    /// Whether letters get the key, the value and the headers of their records.
     copies: bool,
     group: &'a str,
     topic: &'a str,
     partition: String,
-    /// `max.message.bytes` of the target.
+    /// `max.message.bytes` of the dead-letter topic.
     bytes_max: usize,
 }
 
 impl LetterBatch<'_> {
     fn next_offset(&self) -> Option<i64> {
-        self.left.first().map(|(offset, ..)| *offset)
+        self.left.first().map(|dead| dead.offset)
     }
 
     /// Adds the letters for the records before `end`, without copies.
-    fn add_until(&mut self, end: i64, why: NoCopy) {
-        while let Some((_, _, fate)) = self.left.first().filter(|(offset, ..)| *offset < end) {
-            // A member that crashes does not report the gaps in a compacted batch.
-            if (why, *fate) == (NoCopy::Compacted, Fate::Exhausted) {
+    fn add_until(&mut self, end: i64, why: MissingCopyReason) {
+        while let Some(dead) = self.left.first().filter(|dead| dead.offset < end) {
+            // An offset that compaction has removed can reach the delivery limit, if the members
+            // that get its batch crash before they report the gap. It needs no letter.
+            if why == MissingCopyReason::Compacted && dead.fate == Fate::Exhausted {
                 self.advance();
             } else {
                 self.add(Err(why));
@@ -95,25 +108,31 @@ impl LetterBatch<'_> {
     }
 
     fn advance(&mut self) {
-        (self.left, self.done) = (&self.left[1..], self.done + 1);
+        self.left = &self.left[1..];
+        self.done += 1;
     }
 
-    /// Adds the next letter. It has no copy if the target could never take that.
-    fn add(&mut self, found: Result<&Record<'_>, NoCopy>) {
+    /// Adds the letter for the next dead record, or marks the batch as full. The copy is left out
+    /// if it would exceed `max.message.bytes` even in a batch of its own.
+    fn add(&mut self, found: Result<&Record<'_>, MissingCopyReason>) {
         let found = if self.copies {
             found
         } else {
-            Err(NoCopy::NotAsked)
+            Err(MissingCopyReason::NotAsked)
         };
         let copied = found.ok();
-        let (offset, deliveries, fate) = self.left[0];
+        let DeadRecord {
+            offset,
+            deliveries,
+            fate,
+        } = self.left[0];
         let offset = offset.to_string();
         let deliveries = deliveries.to_string();
         let message = match fate {
             Fate::Rejected => "a member rejected the record",
             _ => "the record reached the delivery limit",
         };
-        let message = [message, found.err().map_or("", NoCopy::note)].concat();
+        let message = [message, found.err().map_or("", MissingCopyReason::note)].concat();
         let own = [
             ("__dlq.errors.topic", self.topic),
             ("__dlq.errors.partition", &self.partition),
@@ -126,7 +145,8 @@ impl LetterBatch<'_> {
             key: key.as_bytes(),
             value: Some(value.as_bytes()),
         });
-        // Each header takes at least two bytes, so a letter with more is too large anyway.
+        // A header takes at least two bytes, so a letter with more than `bytes_max / 2` headers is
+        // too large anyway.
         let kept = copied
             .into_iter()
             .flat_map(|record| record.headers.iter())
@@ -142,15 +162,15 @@ impl LetterBatch<'_> {
         if !self.batch.is_empty() && bytes > self.bytes_max.min(BATCH_BYTES_MAX) {
             self.left = &[];
         } else if copied.is_some() && bytes > self.bytes_max {
-            self.add(Err(NoCopy::TooLarge));
+            self.add(Err(MissingCopyReason::TooLarge));
         } else {
             self.batch.push(&letter);
             self.advance();
         }
     }
 
-    /// Adds the letters for the records of a stored batch. `None` if it can't be decoded, which may
-    /// be why its records are dead.
+    /// Adds the letters for the dead records in a stored batch. `None` if no dead record is left,
+    /// or if the batch can't be decoded, which may be why its records are dead.
     async fn copy_from(&mut self, bytes: &[u8]) -> Option<()> {
         let batch = BatchView::whole(bytes).ok()?;
         let mut plain = Vec::new();
@@ -164,7 +184,7 @@ impl LetterBatch<'_> {
         }
         for record in batch.records_in(payload).ok()? {
             let record = record.ok()?;
-            self.add_until(record.offset.0, NoCopy::Compacted);
+            self.add_until(record.offset.0, MissingCopyReason::Compacted);
             if self.next_offset()? == record.offset.0 {
                 self.add(Ok(&record));
             }
@@ -175,12 +195,15 @@ impl LetterBatch<'_> {
 }
 
 impl LedGroup {
+    /// Writes letters whenever some are due, for as long as the group runs.
     pub(super) async fn keep_writing_letters(&self) {
         loop {
             self.letters_are_due.notified().await;
             let mut failure = None;
-            for share in self.all() {
-                failure = Box::pin(self.write_letters(&share)).await.err().or(failure);
+            for share in self.all_shares() {
+                if let Err(error) = Box::pin(self.write_letters(&share)).await {
+                    failure = Some(error);
+                }
                 yield_if_needed().await;
             }
             if let Some(error) = failure {
@@ -209,9 +232,12 @@ impl LedGroup {
             .as_ref()
             .filter(|state| state.has_dead_records())
         {
-            let each = state.dead_records().flat_map(|it| {
-                it.offsets
-                    .map(move |offset| (offset, it.deliveries, it.fate))
+            let each = state.dead_records().flat_map(|range| {
+                range.offsets.map(move |offset| DeadRecord {
+                    offset,
+                    deliveries: range.deliveries,
+                    fate: range.fate,
+                })
             });
             dead.extend(each.take(LETTERS_MAX));
         }
@@ -221,17 +247,14 @@ impl LedGroup {
         let Some(source) = source.filter(|_| !dead.is_empty()) else {
             return Ok(());
         };
-        // Otherwise the next leader could deliver a record that has a letter.
-        if share
-            .writes
-            .stored(share.writes.last_change())
-            .await
-            .is_err()
-        {
+        // Wait until the records are durably dead. Otherwise the next leader could deliver a record
+        // that has a letter.
+        let last_change = share.writes.last_change();
+        if share.writes.wait_until_stored(last_change).await.is_err() {
             return Ok(());
         }
         let settings = self.settings();
-        // A letter about a letter in the same topic would go round forever.
+        // If the source is the dead-letter topic, each letter could cause another one, forever.
         if let Some(name) = settings
             .options
             .dead_letter_topic
@@ -241,7 +264,7 @@ impl LedGroup {
             if planted::on("share-archives-before-the-letter") {
                 self.archive(share, &dead);
             }
-            let target = self.target(name).await?;
+            let target = self.find_or_create_target(name).await?;
             let bytes_max = self
                 .shard
                 .image(|image| image.topic_settings(&target).message_max_bytes);
@@ -255,6 +278,7 @@ impl LedGroup {
                 partition: share.key.index.to_string(),
                 bytes_max,
             };
+            // Even without copies, a compacted log is read, to find the offsets that are gone.
             if letters.copies
                 || self
                     .led(share)
@@ -263,7 +287,7 @@ impl LedGroup {
                 let copied = self.copy_records(share, &mut letters).await;
                 copied.map_err(|code| format!("{} can't be read: {}", source.name, code.name()))?;
             }
-            letters.add_until(i64::MAX, NoCopy::NotAsked);
+            letters.add_until(i64::MAX, MissingCopyReason::NotAsked);
             let done = letters.done;
             self.send_letters(&target, share.key.index, letters.batch)
                 .await?;
@@ -298,15 +322,16 @@ impl LedGroup {
         Ok(())
     }
 
+    /// Marks dead records as finished.
     fn archive(&self, share: &Rc<LedShare>, dead: &[DeadRecord]) {
-        self.change(share, |state| {
-            for (offset, ..) in dead {
-                state.archive(*offset..offset + 1);
+        self.update_state(share, |state| {
+            for record in dead {
+                state.archive(record.offset..record.offset + 1);
             }
         });
     }
 
-    /// Adds the letters with what the log has of their records.
+    /// Reads the dead records from the log, and adds their letters.
     async fn copy_records(
         &self,
         share: &LedShare,
@@ -315,7 +340,7 @@ impl LedGroup {
         let (log_start, lane) = self
             .led(share)
             .map(|led| (led.log_start(), Rc::clone(led.lane())))?;
-        letters.add_until(log_start.0, NoCopy::Deleted);
+        letters.add_until(log_start.0, MissingCopyReason::Deleted);
         let mut last: Option<BatchWindow> = None;
         while let Some(next) = letters.next_offset() {
             let window = if let Some(window) = last.take().filter(|window| window.has(next)) {
@@ -323,24 +348,26 @@ impl LedGroup {
             } else {
                 let reader = self.led(share)?.reader(share.key);
                 Box::pin(reader.downloaded(Offset(next), SHARE_GROUPS)).await;
-                self.read(share, next, READ_BYTES, Isolation::ReadUncommitted)
+                self.read_window(share, next, READ_BYTES, Isolation::ReadUncommitted)
                     .await?
             };
-            let (batch, end) = last.insert(window).advance_to(next)?;
+            let window = last.insert(window);
+            let WindowStep { batch, end } = window.advance_to(next)?;
             if let Some(batch) = batch {
                 let turn = lane.decompressions().join();
                 turn.first().await;
                 if letters.copy_from(&batch).await.is_none() {
-                    letters.add_until(end, NoCopy::Undecodable);
+                    letters.add_until(end, MissingCopyReason::Undecodable);
                 }
             }
-            letters.add_until(end, NoCopy::Compacted);
+            letters.add_until(end, MissingCopyReason::Compacted);
         }
         Ok(())
     }
 
-    /// The topic that gets the letters. It is created if the settings allow that.
-    async fn target(&self, name: &str) -> Result<Rc<Topic>, String> {
+    /// The dead-letter topic. It is created if the settings allow that. Fails if its tenant has
+    /// used up the quota of stored bytes.
+    async fn find_or_create_target(&self, name: &str) -> Result<Rc<Topic>, String> {
         let find = || {
             self.shard
                 .image(|image| image.dead_letter_target(&self.id, name, &image.settings().groups))
@@ -350,7 +377,7 @@ impl LedGroup {
         if let DeadLetterTarget::Missing(name) = find()? {
             let command = Command::CreateTopic {
                 name,
-                // The first bit keeps it from being a reserved id.
+                // With the highest bit set, the id is none of Kafka's reserved ids.
                 id: TopicId(
                     (1 << 127 | u128::from(rng_u64()) << 64 | u128::from(rng_u64())).to_be_bytes(),
                 ),

@@ -1,8 +1,12 @@
 //! Share groups (KIP-932) in the partitions that this core leads.
 //!
-//! `rules::shares` decides who gets which records. This module reads them, and stores each group's
-//! progress with its coordinator. It keeps nothing in a hosted partition, so produce and fetch do
-//! not notice it. A group is here from its first fetch until it has been idle for a minute.
+//! `rules::shares` decides which member acquires which records. This module reads those records,
+//! and stores each group's progress with its coordinator. To **lend** a record is to let a member
+//! acquire it. The **progress** is Kafka's share-partition state: the start offset, and the
+//! delivery state of the records after it.
+//!
+//! No state of a share group is kept in a hosted partition, so produce and fetch pay nothing for
+//! it. A group is in memory from its first fetch until it has been idle for a minute.
 //!
 //! | To find out | Look in |
 //! |---|---|
@@ -41,44 +45,47 @@ use super::hosted::HostedPartition;
 use partition::LedShare;
 use settings::LendingSettings;
 
-/// How often a group looks at its partitions, and how often at most for locks and delays.
-const TEND_EVERY: Duration = Duration::from_secs(1);
-const TEND_PAUSE_MIN: Duration = Duration::from_millis(5);
-/// How often a partition asks whether it is still the writer. A member may keep its session while
-/// it is out of the group, and the group may be reset meanwhile.
-const CHECK_EVERY: Duration = Duration::from_secs(5);
-/// A partition that nobody has asked for leaves the memory after this time.
+/// How often a group checks its partitions, unless a lock or a delay ends sooner.
+const UPKEEP_EVERY: Duration = Duration::from_secs(1);
+/// The least pause between two checks, so that locks which end close together share one.
+const UPKEEP_PAUSE_MIN: Duration = Duration::from_millis(5);
+/// How often an unchanged partition stores its progress, to learn whether the coordinator has
+/// fenced it. A member may keep its session after it has left the group, and the group's offsets
+/// may be reset meanwhile.
+const FENCING_CHECK_EVERY: Duration = Duration::from_secs(5);
+/// The state of a partition is dropped from memory when no request has named it for this long.
 const IDLE_MAX: Duration = Duration::from_mins(1);
 
-/// The share groups of one core. Each belongs to its own task.
+/// The share groups of one core. Each group is owned by its own task.
 #[derive(Default)]
 pub(super) struct CoreShares {
     groups: RefCell<BTreeMap<Rc<str>, Weak<LedGroup>>>,
-    /// The memory of their partitions.
+    /// The memory that the state of all share partitions takes.
     state_bytes: Rc<Cell<usize>>,
-    /// The batches that they have read ahead.
+    /// The memory of the batches that all groups have read ahead.
     window_bytes: Rc<Cell<usize>>,
 }
 
-/// One share group on one core.
+/// One share group, with its state in the partitions that this core leads.
 pub(super) struct LedGroup {
     shard: Rc<Shard>,
     id: Rc<str>,
     settings: RefCell<Rc<LendingSettings>>,
     partitions: RefCell<BTreeMap<PartitionKey, Rc<LedShare>>>,
-    /// The partitions to open or to store, each once.
+    /// The partitions whose progress must be loaded or stored. None is in the queue twice.
     unstored: RefCell<VecDeque<Rc<LedShare>>>,
     store_is_due: Notify,
-    /// Since when the coordinator has stored nothing that it was sent.
+    /// Since when each request to the coordinator has needed a retry.
     refused_since: Cell<Option<Instant>>,
     letters_are_due: Notify,
-    /// When the next lock or delay ends.
-    alarm: Cell<Duration>,
-    alarm_moved: Notify,
+    /// When the next upkeep is due, as the time since the start.
+    next_upkeep: Cell<Duration>,
+    next_upkeep_moved: Notify,
 }
 
 impl LedGroup {
-    /// The group with this stored id. It is started if the core does not have it.
+    /// The group with this id, in its stored form. Starts the group's task if the core does not
+    /// have the group yet.
     pub(super) fn of(shard: &Rc<Shard>, id: &str) -> Rc<LedGroup> {
         let groups = &shard.coordinators.shares.groups;
         if let Some(group) = groups.borrow().get(id).and_then(Weak::upgrade) {
@@ -93,8 +100,8 @@ impl LedGroup {
             store_is_due: Notify::new(),
             refused_since: Cell::default(),
             letters_are_due: Notify::new(),
-            alarm: Cell::new(now().since_start() + TEND_EVERY),
-            alarm_moved: Notify::new(),
+            next_upkeep: Cell::new(now().since_start() + UPKEEP_EVERY),
+            next_upkeep_moved: Notify::new(),
         });
         groups
             .borrow_mut()
@@ -103,15 +110,17 @@ impl LedGroup {
         group
     }
 
+    /// Runs the group's background work, until the group has no partition and no request refers to
+    /// it.
     async fn run(self: Rc<Self>) {
-        let tending = async {
+        let upkeep = async {
             while Rc::strong_count(&self) > 1 || !self.partitions.borrow().is_empty() {
-                let left = self.alarm.get().saturating_sub(now().since_start());
+                let left = self.next_upkeep.get().saturating_sub(now().since_start());
                 if left.is_zero() {
-                    self.tend().await;
-                    sleep(TEND_PAUSE_MIN).await;
+                    self.run_upkeep().await;
+                    sleep(UPKEEP_PAUSE_MIN).await;
                 } else {
-                    either(sleep(left), self.alarm_moved.notified()).await;
+                    either(sleep(left), self.next_upkeep_moved.notified()).await;
                 }
             }
         };
@@ -120,7 +129,7 @@ impl LedGroup {
                 Box::pin(self.keep_storing()),
                 Box::pin(self.keep_writing_letters()),
             ),
-            tending,
+            upkeep,
         )
         .await;
         self.shard
@@ -131,31 +140,34 @@ impl LedGroup {
             .remove(&self.id);
     }
 
-    /// Ends locks and delays, and drops what is no longer needed.
-    async fn tend(&self) {
-        self.alarm.set(now().since_start() + TEND_EVERY);
-        for share in self.all() {
+    /// Expires locks and delays, drops idle partitions, and checks for fencing.
+    async fn run_upkeep(&self) {
+        self.next_upkeep.set(now().since_start() + UPKEEP_EVERY);
+        for share in self.all_shares() {
             yield_if_needed().await;
             if self.led(&share).is_err() {
                 continue;
             }
-            let is_at_rest = self.change(&share, |state| {
+            let is_at_rest = self.update_state(&share, |state| {
                 state.elapsed(now().since_start());
                 state.is_at_rest() && (self.stores_delays() || !state.has_delays())
             });
-            let idle = share.used.get().elapsed();
-            if idle >= TEND_EVERY {
+            let idle = share.last_used.get().elapsed();
+            if idle >= UPKEEP_EVERY {
                 share.window.take();
             }
             if idle >= IDLE_MAX && is_at_rest != Some(false) && share.writes.are_stored() {
-                self.end(&share, ErrorCode::NotLeaderOrFollower);
-            } else if is_at_rest.is_some() && share.writes.last_stored().elapsed() >= CHECK_EVERY {
-                self.store(&share);
+                self.close(&share, ErrorCode::NotLeaderOrFollower);
+            } else if is_at_rest.is_some()
+                && share.writes.last_stored().elapsed() >= FENCING_CHECK_EVERY
+            {
+                self.schedule_store(&share);
             }
         }
     }
 
-    /// Whether the cluster's version keeps the ends of delays. If not, only the memory has them.
+    /// Whether the stored progress includes the end times of redelivery delays. Before that cluster
+    /// version, they are only in memory.
     fn stores_delays(&self) -> bool {
         self.shard.image(|image| image.version()) >= FOURTH_VERSION
     }
@@ -165,7 +177,7 @@ impl LedGroup {
         split_marked(&self.id).map_or_else(|| self.id.to_string(), |(id, own)| joined(id, own))
     }
 
-    fn all(&self) -> Vec<Rc<LedShare>> {
+    fn all_shares(&self) -> Vec<Rc<LedShare>> {
         self.partitions.borrow().values().cloned().collect()
     }
 
@@ -179,18 +191,19 @@ impl LedGroup {
         Rc::clone(&settings)
     }
 
-    /// The group's state in a partition, if it is here and still valid.
-    fn find(&self, key: PartitionKey) -> Option<Rc<LedShare>> {
+    /// The group's state in a partition, if it is in memory and still valid. Counts as a use.
+    fn find_share(&self, key: PartitionKey) -> Option<Rc<LedShare>> {
         let share = self.partitions.borrow().get(&key).cloned()?;
         self.led(&share).ok()?;
-        share.used.set(now());
+        share.last_used.set(now());
         Some(share)
     }
 
-    /// The partition, while its log has all that `share` knows. Otherwise that ends.
+    /// The partition, if this core still leads it and its log has all records that `share` refers
+    /// to. Otherwise, this closes `share`.
     fn led(&self, share: &LedShare) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
-        share.writes.check()?;
-        // Only a failback cuts the log of a leader, and it begins an epoch first.
+        share.writes.check_open()?;
+        // Only a mirror's failback truncates the log of a leader, and it begins a new epoch first.
         let may_be_cut = || {
             self.shard
                 .image(|image| image.table::<MirrorTopic>().contains_key(&share.key.topic))
@@ -199,16 +212,17 @@ impl LedGroup {
             led.is_led_since(share.leader_epoch)
                 && (led.partition.leader_epoch() == share.leader_epoch || !may_be_cut())
         });
-        led.ok_or_else(|| {
-            self.end(share, ErrorCode::NotLeaderOrFollower);
-            ErrorCode::NotLeaderOrFollower
-        })
+        if let Some(led) = led {
+            return Ok(led);
+        }
+        self.close(share, ErrorCode::NotLeaderOrFollower);
+        Err(ErrorCode::NotLeaderOrFollower)
     }
 
-    /// Drops the state of a partition. Requests that wait for it get this code.
-    fn end(&self, share: &LedShare, code: ErrorCode) {
-        if share.writes.check().is_ok() {
-            share.writes.end(code);
+    /// Drops the group's state in a partition. Requests that wait for it fail with `code`.
+    fn close(&self, share: &LedShare, code: ErrorCode) {
+        if share.writes.check_open().is_ok() {
+            share.writes.close(code);
             share.state.take();
             share.advanced.notify_all();
             share.waiters.wake_all();
@@ -216,9 +230,10 @@ impl LedGroup {
         }
     }
 
-    /// Passes an event to the rules, and begins all that follows from it. `None` unless the
-    /// partition is open.
-    fn change<T>(
+    /// Applies `event` to a partition's state. Then wakes the fetches, and schedules the writes,
+    /// dead letters and timers that follow from the change. `None` if the state is not loaded, or
+    /// is closed.
+    fn update_state<T>(
         &self,
         share: &Rc<LedShare>,
         event: impl FnOnce(&mut SharePartition) -> T,
@@ -229,6 +244,7 @@ impl LedGroup {
         let before = next(state);
         state.configure(self.settings().delivery, || now().since_start());
         let result = event(state);
+        // A lower next offset means that records are available again, as after a release.
         match next(state).cmp(&before) {
             Ordering::Less => share.waiters.wake_all(),
             Ordering::Equal => {}
@@ -237,22 +253,23 @@ impl LedGroup {
         if state.has_dead_records() {
             self.letters_are_due.notify_one();
         }
-        if state.next_deadline() < self.alarm.get() {
-            self.alarm.set(state.next_deadline());
-            self.alarm_moved.notify_one();
+        if state.next_deadline() < self.next_upkeep.get() {
+            self.next_upkeep.set(state.next_deadline());
+            self.next_upkeep_moved.notify_one();
         }
         share.count_ranges(state.ranges());
-        let it = state.take_changes();
-        if it.must_store {
-            self.store(share);
+        let changes = state.take_changes();
+        if changes.must_store {
+            self.schedule_store(share);
         }
+        // In the order of the metric's labels.
         let counts = [
-            it.delivered,
-            it.accepted,
-            it.released,
-            it.rejected,
-            it.expired,
-            it.exhausted,
+            changes.delivered,
+            changes.accepted,
+            changes.released,
+            changes.rejected,
+            changes.expired,
+            changes.exhausted,
         ];
         let counters = self.shard.metrics().coordinators.shares.records.iter();
         for (counter, count) in counters.zip(counts).filter(|(_, count)| *count > 0) {

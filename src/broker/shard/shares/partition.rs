@@ -14,33 +14,35 @@ use streambus_storage::PartitionKey;
 use super::window::BatchWindow;
 use crate::waiters::Waiters;
 
-/// With this much state, a core opens no partitions. Those with many ranges then deliver only
-/// records that they have delivered before.
+/// The bound on the memory of all share partitions of a core. At the bound, no more partitions are
+/// opened, and those with many ranges only redeliver records.
 pub(super) const STATE_BYTES_MAX: usize = 256 << 20;
-/// About the memory for a partition, and for each of its ranges.
+/// The estimated memory of a partition, and of each range of offsets in its state.
 const PARTITION_BYTES: usize = 2 << 10;
 const RANGE_BYTES: usize = 100;
 
+/// Kafka's share-partition: the state of one group in one partition that this core leads.
 pub(super) struct LedShare {
     pub(super) key: PartitionKey,
-    /// The epoch in which it was opened.
+    /// The leader epoch in which the state was opened.
     pub(super) leader_epoch: LeaderEpoch,
-    /// `None` until the coordinator has answered, and after the end.
+    /// `None` until the progress is loaded from the coordinator, and after the state is closed.
     pub(super) state: RefCell<Option<SharePartition>>,
     pub(super) writes: ProgressWrites,
     /// The fetches that wait for a change of the state.
     pub(super) waiters: Rc<Waiters>,
-    /// Notified when its first waiting record waits no more.
+    /// Notified when the next offset to deliver has moved forward.
     pub(super) advanced: Notify,
-    /// The wall clock at the monotonic clock's zero. It is read once, so that the same delays have
-    /// the same bytes, which the coordinator does not write again.
+    /// The wall-clock time at which the monotonic clock was zero. It converts the end times of
+    /// delays. It is read once, so that unchanged delays encode to the same bytes, which the
+    /// coordinator does not write again.
     pub(super) zero_ms: i64,
     /// Members take turns, so that they do not read the same batches from the disk.
     pub(super) readers: Rc<Line>,
     /// The next batches that were never delivered.
     pub(super) window: Cell<Option<BatchWindow>>,
-    /// When a request last named it.
-    pub(super) used: Cell<Instant>,
+    /// When a request last named the partition.
+    pub(super) last_used: Cell<Instant>,
     memory: CountedBytes,
 }
 
@@ -58,9 +60,10 @@ impl LedShare {
                 writer: rng_u64().cast_signed() | 1,
                 is_queued: Cell::new(false),
                 changed: Cell::new(0),
-                stored: Cell::new((0, now())),
+                stored: Cell::new(0),
+                stored_at: Cell::new(now()),
                 needed: Cell::new(1),
-                ended: Cell::new(None),
+                closed_with: Cell::new(None),
                 moved: Notify::new(),
             },
             waiters: Rc::default(),
@@ -68,21 +71,23 @@ impl LedShare {
             zero_ms: wall_ms() - millis(now().since_start()),
             readers: Rc::default(),
             window: Cell::new(None),
-            used: Cell::new(now()),
+            last_used: Cell::new(now()),
             memory: CountedBytes::new(core_bytes, PARTITION_BYTES),
         }
     }
 
+    /// Updates the estimate of the partition's memory.
     pub(super) fn count_ranges(&self, ranges: usize) {
         self.memory.set(PARTITION_BYTES + ranges * RANGE_BYTES);
     }
 
-    /// Whether the core has memory for more of its ranges.
+    /// Whether the state may get more ranges. A small state always may.
     pub(super) fn may_grow(&self) -> bool {
         self.memory.total.get() < STATE_BYTES_MAX || self.memory.own.get() < 2 * PARTITION_BYTES
     }
 
-    /// The offset that the next member gets, if the log has it.
+    /// The next offset to deliver. The log may not have it yet. `None` if the state is not loaded,
+    /// or is at a limit.
     pub(super) fn next_offset(&self) -> Option<i64> {
         self.state.borrow().as_ref()?.next_offset(0, false)
     }
@@ -92,28 +97,38 @@ pub(super) fn millis(time: Duration) -> i64 {
     i64::try_from(time.as_millis()).unwrap_or(i64::MAX)
 }
 
-/// Numbers the changes of a partition, and knows which of them are durable. Number 0 opens it.
+/// Numbers the changes of a share partition, and tracks which of them the coordinator has stored.
+///
+/// 1. A request with number 0 loads the progress.
+/// 2. Change 1 is the loaded progress, fitted to the log. No record is lent until it is stored.
+/// 3. Two acknowledgements make changes 2 and 3. Each write has the whole progress, so one write
+///    with number 3 answers both.
 pub(super) struct ProgressWrites {
-    /// Identifies this state to the coordinator. Never 0.
+    /// Identifies this instance of the state to the coordinator, which fences others. Never 0.
     pub(super) writer: i64,
+    /// Whether the partition is in its group's queue for the coordinator.
     pub(super) is_queued: Cell<bool>,
+    /// The number of the last change.
     changed: Cell<i64>,
-    /// Never after `changed`.
-    stored: Cell<(i64, Instant)>,
-    /// No record is lent before this change is stored.
+    /// The number of the last stored change. Never above `changed`.
+    stored: Cell<i64>,
+    stored_at: Cell<Instant>,
+    /// No record is lent before the change with this number is stored.
     needed: Cell<i64>,
-    ended: Cell<Option<ErrorCode>>,
+    /// Why the state was closed.
+    closed_with: Cell<Option<ErrorCode>>,
+    /// Notified when a change is stored, or the state is closed.
     moved: Notify,
 }
 
 impl ProgressWrites {
-    /// Fails once the state was dropped.
-    pub(super) fn check(&self) -> Result<(), ErrorCode> {
-        self.ended.get().map_or(Ok(()), Err)
+    /// Fails if the state was closed.
+    pub(super) fn check_open(&self) -> Result<(), ErrorCode> {
+        self.closed_with.get().map_or(Ok(()), Err)
     }
 
-    pub(super) fn end(&self, code: ErrorCode) {
-        self.ended.set(Some(code));
+    pub(super) fn close(&self, code: ErrorCode) {
+        self.closed_with.set(Some(code));
         self.moved.notify_all();
     }
 
@@ -126,47 +141,55 @@ impl ProgressWrites {
     }
 
     /// Stops lending until the last change is stored.
-    pub(super) fn doubt(&self) {
+    pub(super) fn pause_lending_until_stored(&self) {
         self.needed.set(self.changed.get());
     }
 
     pub(super) fn may_lend(&self) -> bool {
-        self.stored.get().0 >= self.needed.get()
+        self.stored.get() >= self.needed.get()
     }
 
     pub(super) fn are_stored(&self) -> bool {
-        self.stored.get().0 == self.changed.get()
+        self.stored.get() == self.changed.get()
     }
 
     pub(super) fn last_stored(&self) -> Instant {
-        self.stored.get().1
+        self.stored_at.get()
     }
 
     pub(super) fn set_stored(&self, change: i64) {
         assert!(
-            (self.stored.get().0..=self.changed.get()).contains(&change),
+            (self.stored.get()..=self.changed.get()).contains(&change),
             "change {change} is out of order"
         );
-        self.stored.set((change, now()));
+        self.stored.set(change);
+        self.stored_at.set(now());
         self.moved.notify_all();
     }
 
-    /// Waits until a change is durable, or may never be.
-    pub(super) async fn stored(&self, change: i64) -> Result<(), ErrorCode> {
-        while self.stored.get().0 < change {
-            self.check()?;
+    /// Waits until a change is durable. Fails if the state is closed before that.
+    pub(super) async fn wait_until_stored(&self, change: i64) -> Result<(), ErrorCode> {
+        while self.stored.get() < change {
+            self.check_open()?;
             self.moved.notified().await;
         }
         Ok(())
     }
 
-    /// Waits until the coordinator has answered the last doubt.
-    pub(super) async fn confirmed(&self) -> Result<(), ErrorCode> {
-        self.stored(self.needed.get()).await
+    /// Waits until the change is stored that lending waits for.
+    pub(super) async fn wait_until_lendable(&self) -> Result<(), ErrorCode> {
+        self.wait_until_stored(self.needed.get()).await
     }
 }
 
-/// A part of a core's total, until it is dropped.
+/// A change of a share partition that is not known to be durable yet.
+pub(super) struct PendingWrite {
+    pub(super) share: Rc<LedShare>,
+    /// See [`ProgressWrites`].
+    pub(super) change: i64,
+}
+
+/// Bytes that count toward a core's total until this is dropped.
 pub(super) struct CountedBytes {
     total: Rc<Cell<usize>>,
     own: Cell<usize>,
@@ -182,8 +205,8 @@ impl CountedBytes {
     }
 
     fn set(&self, bytes: usize) {
-        self.total
-            .update(|total| total + bytes - self.own.replace(bytes));
+        let before = self.own.replace(bytes);
+        self.total.update(|total| total + bytes - before);
     }
 }
 

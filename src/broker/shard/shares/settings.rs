@@ -8,7 +8,7 @@ use streambus_rules::shares::DeliverySettings;
 use streambus_settings::shares::ShareOptions;
 
 pub(super) struct LendingSettings {
-    /// The image that they come from.
+    /// The metadata index at which the settings were read.
     pub(super) index: MetadataIndex,
     pub(super) delivery: DeliverySettings,
     pub(super) isolation: Isolation,

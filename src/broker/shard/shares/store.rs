@@ -1,7 +1,7 @@
 //! Loads a group's progress from its coordinator, and stores it there.
 //!
-//! A group has one request under way for each core. It carries the whole progress of each changed
-//! partition. So all acknowledgements that arrive meanwhile share the next commit.
+//! A group has at most one request in flight from each core. The request has the whole progress of
+//! each changed partition. So all acknowledgements that arrive meanwhile share the next commit.
 
 use std::rc::Rc;
 use std::task::Poll;
@@ -20,45 +20,53 @@ use streambus_settings::shares::OffsetReset;
 use streambus_shards::{now, sleep, wall_ms};
 
 use super::LedGroup;
-use super::partition::{LedShare, millis};
+use super::partition::{LedShare, PendingWrite, millis};
 use crate::asks::{EARLIEST, FindOffset, LATEST, Question};
 use crate::remote_asks;
 use crate::waiters::End;
 
-/// A request ends at this many partitions or bytes. The coordinator handles it in one step.
+/// A request is full at this many partitions or bytes. The coordinator handles it without yielding.
 const PARTITIONS_MAX: usize = 128;
 const BYTES_MAX: usize = 32 << 10;
-/// How long to wait for a coordinator that moves or loads.
+/// The pause before a retry, as when the coordinator is moving or loading.
 const RETRY_AFTER: Duration = Duration::from_millis(50);
 
+/// The next request to the coordinator.
+#[derive(Default)]
+struct ProgressSync {
+    entries: Vec<SyncedPartition<'static>>,
+    /// What each of the entries is about, in the same order.
+    writes: Vec<PendingWrite>,
+}
+
 impl LedGroup {
-    /// Has the current progress of an open partition stored.
-    pub(super) fn store(&self, share: &Rc<LedShare>) {
+    /// Counts a change of an open partition, and queues its progress for the coordinator.
+    pub(super) fn schedule_store(&self, share: &Rc<LedShare>) {
         share.writes.add_change();
         self.enqueue(share);
     }
 
+    /// Adds a partition to the next request to the coordinator.
     pub(super) fn enqueue(&self, share: &Rc<LedShare>) {
-        if !share.writes.is_queued.replace(true) {
+        if !share.writes.is_queued.get() {
+            share.writes.is_queued.set(true);
             self.unstored.borrow_mut().push_back(Rc::clone(share));
             self.store_is_due.notify_one();
         }
     }
 
+    /// Sends the queued partitions to the coordinator, for as long as the group runs.
     pub(super) async fn keep_storing(&self) {
         loop {
-            let (sent, partitions): (Vec<_>, Vec<_>) = self
-                .next_entries()
-                .map(|(share, entry)| ((share, entry.sequence), entry))
-                .unzip();
-            if sent.is_empty() {
+            let ProgressSync { entries, writes } = self.take_queued();
+            if writes.is_empty() {
                 self.refused_since.set(None);
                 self.store_is_due.notified().await;
                 continue;
             }
             let request = SyncShareProgressRequest {
                 group_id: (&*self.id).into(),
-                partitions: partitions.into(),
+                partitions: entries.into(),
                 ..SyncShareProgressRequest::default()
             };
             let response = remote_asks::sync_share_progress(
@@ -69,21 +77,21 @@ impl LedGroup {
             .await;
             let mut results = response.partitions.iter();
             let mut must_retry = false;
-            for (share, sequence) in sent {
+            for PendingWrite { share, change } in writes {
                 let result = results
                     .next()
                     .ok_or(ErrorCode::from_i16(response.error_code));
-                match self.take_result(&share, sequence, result).await {
+                match self.apply_sync_result(&share, change, result).await {
                     Ok(()) => {}
                     Err(ErrorCode::FencedStateEpoch | ErrorCode::FencedLeaderEpoch) => {
-                        self.end(&share, ErrorCode::NotLeaderOrFollower);
+                        self.close(&share, ErrorCode::NotLeaderOrFollower);
                     }
-                    // Clients know no code for a partition whose group is gone.
+                    // Clients do not expect an error about the group for a single partition.
                     Err(ErrorCode::GroupIdNotFound | ErrorCode::UnknownTopicOrPartition) => {
-                        self.end(&share, ErrorCode::UnknownTopicOrPartition);
+                        self.close(&share, ErrorCode::UnknownTopicOrPartition);
                     }
                     Err(code) => {
-                        if share.writes.last_stored().elapsed() > 2 * super::CHECK_EVERY {
+                        if share.writes.last_stored().elapsed() > 2 * super::FENCING_CHECK_EVERY {
                             tracing::warn!(
                                 group = self.logged_id(),
                                 error = code.name(),
@@ -103,23 +111,27 @@ impl LedGroup {
         }
     }
 
-    fn next_entries(&self) -> impl Iterator<Item = (Rc<LedShare>, SyncedPartition<'static>)> {
+    /// Takes as many partitions from the queue as fit into one request. Skips closed ones.
+    fn take_queued(&self) -> ProgressSync {
+        let mut sync = ProgressSync::default();
         let mut bytes = 0;
-        let entries = std::iter::from_fn(move || {
-            while bytes < BYTES_MAX {
-                let share = self.unstored.borrow_mut().pop_front()?;
-                share.writes.is_queued.set(false);
-                if let Ok(entry) = self.entry(&share) {
-                    bytes += entry.progress.len();
-                    return Some((share, entry));
-                }
+        while sync.entries.len() < PARTITIONS_MAX && bytes < BYTES_MAX {
+            let Some(share) = self.unstored.borrow_mut().pop_front() else {
+                break;
+            };
+            share.writes.is_queued.set(false);
+            if let Ok(entry) = self.request_entry(&share) {
+                bytes += entry.progress.len();
+                let change = entry.sequence;
+                sync.writes.push(PendingWrite { share, change });
+                sync.entries.push(entry);
             }
-            None
-        });
-        entries.take(PARTITIONS_MAX)
+        }
+        sync
     }
 
-    fn entry(&self, share: &LedShare) -> Result<SyncedPartition<'static>, ErrorCode> {
+    /// Encodes a partition's progress for the coordinator. The progress is empty before the load.
+    fn request_entry(&self, share: &LedShare) -> Result<SyncedPartition<'static>, ErrorCode> {
         let led = self.led(share)?;
         let leader_epoch = led.partition.leader_epoch();
         let end = led.end(End::seen_by(self.settings().isolation));
@@ -127,9 +139,9 @@ impl LedGroup {
             let mut progress = state.progress();
             progress.identify(&led.known_epochs(share.key), leader_epoch);
             let delays = (state.has_delays() && self.stores_delays()).then(|| {
-                let on_the_wall =
+                let to_wall_clock =
                     |(offsets, end)| (offsets, share.zero_ms.saturating_add(millis(end)));
-                state.delays().map(on_the_wall).collect()
+                state.delays().map(to_wall_clock).collect()
             });
             StoredProgress::Begun(progress, delays).encode()
         });
@@ -144,7 +156,9 @@ impl LedGroup {
         })
     }
 
-    async fn take_result(
+    /// Handles the coordinator's answer for one partition: a load if `sequence` is 0, and otherwise
+    /// the confirmation of that change.
+    async fn apply_sync_result(
         &self,
         share: &Rc<LedShare>,
         sequence: i64,
@@ -155,14 +169,15 @@ impl LedGroup {
             return Err(ErrorCode::from_i16(result.error_code));
         }
         if sequence == 0 {
-            let loaded = Box::pin(self.load(share, &result)).await;
+            let loaded = Box::pin(self.load_progress(share, &result)).await;
             let awaits_store = matches!(
                 loaded,
                 Err(ErrorCode::RequestTimedOut | ErrorCode::KafkaStorageError)
             );
             if awaits_store && self.led(share)?.tier.is_some() {
-                // A retry here would delay the group's other partitions. The next fetch opens it.
-                self.end(share, ErrorCode::OffsetNotAvailable);
+                // The object store is slow or fails. A retry here would delay the group's other
+                // partitions, so the next fetch opens this one again.
+                self.close(share, ErrorCode::OffsetNotAvailable);
                 return Ok(());
             }
             return loaded;
@@ -175,13 +190,20 @@ impl LedGroup {
         Ok(())
     }
 
-    /// Continues from what the coordinator has. Nothing is lent before that start is durable.
-    async fn load(&self, share: &Rc<LedShare>, opened: &SyncResult<'_>) -> Result<(), ErrorCode> {
+    /// Creates the state from the coordinator's progress, or from the group's reset policy if it
+    /// has none. The progress is truncated if the log has lost records that it refers to.
+    async fn load_progress(
+        &self,
+        share: &Rc<LedShare>,
+        opened: &SyncResult<'_>,
+    ) -> Result<(), ErrorCode> {
         let stored = StoredProgress::decode(&opened.progress).ok_or(ErrorCode::CorruptMessage)?;
         let (mut progress, delays) = if let StoredProgress::Begun(progress, delays) = stored {
             (progress, delays)
         } else {
             let mut start = self.first_offset(share, opened.is_added).await?;
+            // The partition had no leader that could say where the group begins. The group must get
+            // all records from the epoch `first_new` on.
             if let StoredProgress::Deferred(first_new) = stored {
                 let epochs = self.epochs_since(share, LeaderEpoch(first_new.0 - 1))?;
                 let new = epochs.iter().find(|(epoch, _)| *epoch >= first_new);
@@ -202,7 +224,8 @@ impl LedGroup {
         if planted::on("share-ignores-a-cut-log") {
             end = progress.end;
         }
-        // The epochs of deleted records are gone, but some of those still need their dead letters.
+        // The epochs of deleted records are unknown, so those records can't be compared. Their
+        // progress stays, because some may still need a dead letter.
         end = end.max(led.log_start().0.min(progress.end));
         if end < progress.end {
             tracing::info!(group = self.logged_id(), partition = %share.key, from = progress.end, to = end, "a share group goes back, because the log does not have the records that it has seen");
@@ -213,7 +236,7 @@ impl LedGroup {
             self.settings().delivery,
             now().since_start(),
         )));
-        self.change(share, |state| {
+        self.update_state(share, |state| {
             if let Some(delays) = delays {
                 state.resume_delays(delays.into_iter().map(|(offsets, end_ms)| {
                     let end_ms = end_ms.saturating_sub(share.zero_ms).try_into();
@@ -223,12 +246,13 @@ impl LedGroup {
             }
             state.skip(0..led.log_start().0);
         });
-        self.store(share);
+        self.schedule_store(share);
         Ok(())
     }
 
-    /// The epochs of both tiers. Without the older ones, a group would seem to have seen records
-    /// that the log never had, and would go back.
+    /// The leader epochs of both tiers. Without the epochs in the store, the progress would seem to
+    /// refer to records that the log never had, and would be truncated. Fails while the manifest is
+    /// being downloaded.
     fn epochs_since(
         &self,
         share: &LedShare,
@@ -240,7 +264,8 @@ impl LedGroup {
         }
     }
 
-    /// Where the group begins. All records of a partition that `is_added` are new to it.
+    /// The offset at which the group begins, by `share.auto.offset.reset`. `is_added` says that the
+    /// partition was added after the group began to read the topic, so `latest` skips none of it.
     async fn first_offset(&self, share: &LedShare, is_added: bool) -> Result<i64, ErrorCode> {
         let settings = self.settings();
         let find = async |timestamp| {
@@ -258,7 +283,7 @@ impl LedGroup {
             OffsetReset::Latest | OffsetReset::Earliest => find(EARLIEST).await,
             OffsetReset::ByDuration(age) => {
                 let since = wall_ms().saturating_sub(millis(age));
-                // The end comes first, or a record that arrives during the search would be skipped.
+                // Find the end first. Otherwise a record that arrives during the search is skipped.
                 let end = find(LATEST).await?;
                 let found = find(since.max(0)).await?;
                 Ok(if found < 0 { end } else { found })

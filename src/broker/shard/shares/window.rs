@@ -16,15 +16,31 @@ use crate::reader::{BatchRead, TierRead};
 use crate::tiers::{SHARE_GROUPS, TierAsk};
 use crate::waiters::End;
 
-/// All batches of a range of offsets. It only moves forward.
+/// All batches of a range of offsets. The start of the range only moves forward.
 pub(super) struct BatchWindow {
     offsets: Range<i64>,
     /// Slices of whole batches.
     slices: VecDeque<Buf>,
     pub(super) isolation: Isolation,
-    /// Sorted by producer and offset.
+    /// The aborted transactions, sorted by producer and offset.
     aborted: Vec<AbortedTransaction>,
     _memory: CountedBytes,
+}
+
+/// What a window has at an offset.
+pub(super) struct WindowStep {
+    /// The batch that contains the offset. `None` if there is nothing to deliver before `end`.
+    pub(super) batch: Option<Buf>,
+    /// The offset after the batch, or after the offsets to skip.
+    pub(super) end: i64,
+}
+
+/// Where the aborted transactions of a read come from.
+enum AbortedSource {
+    /// The object store has returned the transactions with the batches.
+    Store(Vec<AbortedTransaction>),
+    /// The transactions must be looked up in the local log, from this offset on.
+    Local(Offset),
 }
 
 impl BatchWindow {
@@ -32,8 +48,8 @@ impl BatchWindow {
         self.offsets.contains(&offset)
     }
 
-    /// The batch at an offset and its end. Without a batch, nothing is to be delivered up to there.
-    pub(super) fn advance_to(&mut self, offset: i64) -> Result<(Option<Buf>, i64), ErrorCode> {
+    /// Drops the batches before `offset`, and returns what is at that offset.
+    pub(super) fn advance_to(&mut self, offset: i64) -> Result<WindowStep, ErrorCode> {
         assert!(self.has(offset), "{offset} is not in {:?}", self.offsets);
         self.offsets.start = offset;
         while let Some(slice) = self.slices.front() {
@@ -42,23 +58,28 @@ impl BatchWindow {
             let bytes = batch.as_bytes().len();
             let end = batch.next_offset().0;
             if batch.base_offset().0 > offset {
-                return Ok((None, batch.base_offset().0));
+                return Ok(WindowStep {
+                    batch: None,
+                    end: batch.base_offset().0,
+                });
             } else if end > offset {
-                return Ok((
-                    self.is_delivered(&batch).then(|| slice.slice(0..bytes)),
-                    end,
-                ));
+                let batch = self.is_deliverable(&batch).then(|| slice.slice(0..bytes));
+                return Ok(WindowStep { batch, end });
             } else if rest.is_empty() {
                 self.slices.pop_front();
             } else {
                 self.slices[0] = slice.slice(bytes..slice.len());
             }
         }
-        Ok((None, self.offsets.end))
+        Ok(WindowStep {
+            batch: None,
+            end: self.offsets.end,
+        })
     }
 
-    /// Responses list no aborted transactions, so the broker leaves out their batches.
-    fn is_delivered(&self, batch: &BatchView<'_>) -> bool {
+    /// Whether members get this batch. A `ShareFetch` response lists no aborted transactions, so
+    /// the broker leaves their batches out, and also control batches and empty ones.
+    fn is_deliverable(&self, batch: &BatchView<'_>) -> bool {
         let is_aborted = |producer| {
             let place = (producer, batch.base_offset());
             let next = self
@@ -78,25 +99,25 @@ impl BatchWindow {
 }
 
 impl LedGroup {
-    /// Reads about `bytes_max` bytes. The window has the offset `from`.
-    pub(super) async fn read(
+    /// Reads about `bytes_max` bytes into a window that begins at the offset `from`.
+    pub(super) async fn read_window(
         &self,
         share: &LedShare,
         from: i64,
         bytes_max: usize,
         isolation: Isolation,
     ) -> Result<BatchWindow, ErrorCode> {
-        let (reader, until, durable_end) = {
+        let (reader, until, durable_end);
+        {
             let led = self.led(share)?;
-            (
-                led.reader(share.key),
-                led.end(End::seen_by(isolation)),
-                led.partition.durable_end(),
-            )
-        };
-        // The member's other partitions do not wait for a download. Its fetch looks again soon.
+            reader = led.reader(share.key);
+            until = led.end(End::seen_by(isolation));
+            durable_end = led.partition.durable_end();
+        }
+        // A download is not awaited, so that it does not delay the member's other partitions. The
+        // fetch tries again soon.
         let ask = TierAsk::at_least_a_batch(SHARE_GROUPS, bytes_max);
-        let (read, listed) = match reader.tiered(Offset(from), ask, until) {
+        let (read, aborted_source) = match reader.tiered(Offset(from), ask, until) {
             TierRead::Local(local) => {
                 let read = match reader.batches(local, bytes_max, until) {
                     BatchRead::Done(read) => read,
@@ -105,15 +126,15 @@ impl LedGroup {
                 if reader.has_better(local, &read) {
                     return Err(ErrorCode::OffsetNotAvailable);
                 }
-                (read, Err(local))
+                (read, AbortedSource::Local(local))
             }
             TierRead::Downloading | TierRead::Done(Err(_)) => {
                 return Err(ErrorCode::OffsetNotAvailable);
             }
-            TierRead::Done(Ok(found)) => (Ok(found.batches), Ok(found.aborted)),
+            TierRead::Done(Ok(found)) => (Ok(found.batches), AbortedSource::Store(found.aborted)),
         };
         let batches = read.map_err(|failed| match error::of_storage(&failed) {
-            // Retention was faster. The next attempt begins at the new log start.
+            // Retention has just deleted the records. The next attempt begins at the new log start.
             ErrorCode::OffsetOutOfRange => ErrorCode::OffsetNotAvailable,
             code => {
                 tracing::warn!(partition = %share.key, offset = from, error = %failed, "a read failed");
@@ -131,9 +152,11 @@ impl LedGroup {
         }
         let mut aborted = Vec::new();
         if isolation == Isolation::ReadCommitted {
-            aborted = match listed {
-                Ok(listed) => listed,
-                Err(local) => Box::pin(reader.aborted(&self.shard.partitions, local, end)).await?,
+            aborted = match aborted_source {
+                AbortedSource::Store(listed) => listed,
+                AbortedSource::Local(local) => {
+                    Box::pin(reader.aborted(&self.shard.partitions, local, end)).await?
+                }
             };
             aborted.sort_unstable_by_key(|one| (one.producer_id, one.last_offset));
         }
