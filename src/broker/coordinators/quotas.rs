@@ -47,7 +47,7 @@ impl GroupCoordinator {
                 }
             }
             self.shard.quotas.take_census(census).await;
-            self.shard.quotas.tend_ledgers(tenants_max).await;
+            self.shard.quotas.expire_ledgers(tenants_max).await;
         }
     }
 
@@ -153,7 +153,8 @@ impl GroupCoordinator {
                 &self.shard.messenger,
                 &self.shard.quotas,
                 &account,
-                (count, 0),
+                count,
+                0,
                 Some(limit),
             )
             .await
@@ -163,7 +164,7 @@ impl GroupCoordinator {
             }
         }
         for held in claimed {
-            held.keep();
+            held.keep_until_census();
         }
         Ok(())
     }

@@ -165,7 +165,7 @@ impl Broker {
         let quotas = self.shard.image(|image| Some(image.tenant(id)?.quotas));
         let limit = quotas.and_then(|it| it.limit(Quota::Connections));
         let account = self.shard.quotas.account(QuotaOwner::of_tenant(id));
-        let claimed = self.claim(&account, (Count::Connections, 0), limit).await;
+        let claimed = self.claim(&account, Count::Connections, 0, limit).await;
         claimed.map_err(|used| account.refuse(Quota::Connections, limit.unwrap_or(0), used))
     }
 
@@ -173,14 +173,16 @@ impl Broker {
     pub(super) async fn claim(
         &self,
         account: &Rc<Account>,
-        what: (Count, u64),
+        count: Count,
+        key: u64,
         limit: Option<u64>,
     ) -> Result<Held, u64> {
         if let Ok(held) = quotas::claim(
             &self.shard.messenger,
             &self.shard.quotas,
             account,
-            what,
+            count,
+            key,
             limit,
         )
         .await
@@ -192,7 +194,8 @@ impl Broker {
             &self.shard.messenger,
             &self.shard.quotas,
             account,
-            what,
+            count,
+            key,
             limit,
         )
         .await

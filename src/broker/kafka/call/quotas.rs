@@ -238,7 +238,7 @@ impl Call {
                 .unwrap_or(first)
         });
         let limit = limits.limit(Quota::Producers);
-        let claimed = self.broker.claim(&account, (Count::Producers, key), limit);
+        let claimed = self.broker.claim(&account, Count::Producers, key, limit);
         match claimed.await {
             Ok(held) => {
                 quotas.with(|it| it.producer = Some(held));

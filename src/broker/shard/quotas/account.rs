@@ -12,10 +12,11 @@ use streambus_shards::{Instant, now};
 
 use super::messages::{AccountGrant, AccountReport, QuotaOwner, RateReport};
 
-/// A tenant's refusals are logged once in this time. Its clients try again and again.
+/// A tenant's refusals are logged at most once in this time, because its clients keep retrying.
 const LOG_EVERY: Duration = Duration::from_secs(10);
 
-/// The rates of a tenant. Bytes count for each direction, so that readers can keep up with writers.
+/// The quota that limits each rate of a tenant. The limit on bytes applies to each direction
+/// separately, so that consumers can keep up with producers.
 pub const TENANT_RATES: [(Rate, Quota); 4] = [
     (Rate::BytesIn, Quota::BytesPerSecond),
     (Rate::BytesOut, Quota::BytesPerSecond),
@@ -23,39 +24,40 @@ pub const TENANT_RATES: [(Rate, Quota); 4] = [
     (Rate::Requests, Quota::RequestsPerSecond),
 ];
 
-/// The connections of a core share the account of their owner.
+/// What one owner uses on one core. All of the owner's connections on that core share the account.
 #[derive(Debug)]
 pub struct Account {
     owner: QuotaOwner,
     budgets: RefCell<[Budget; Rate::ALL.len()]>,
-    stock: RefCell<Stock>,
+    usage: RefCell<AccountCounts>,
     /// Pauses and refusals since the last report.
     throttled: Cell<Duration>,
     refusals: Cell<u64>,
     logged_at: Cell<Option<Instant>>,
+    /// When [`Account::take_exception`] last succeeded.
     excepted_at: Cell<Option<Instant>>,
-    /// Whether an exchange has ended since the account began.
+    /// Whether an exchange with the home has ended, with or without an answer.
     is_informed: Cell<bool>,
-    /// Whether a periodic report waits for its answer. So a slow home gets no further ones.
+    /// Whether a periodic report is in flight. A slow home gets no further report meanwhile.
     pub(super) is_reporting: Cell<bool>,
 }
 
 /// The counts of a tenant.
 #[derive(Debug, Default)]
-struct Stock {
+struct AccountCounts {
     /// What the last census found here, and what was added since.
     counted: Counts,
-    /// What each [`Held`] stands for, except producers.
+    /// The number of [`Held`] units of each count, except producers.
     held: Counts,
-    /// The connections of each producer.
+    /// The number of connections of each producer, by the producer's key.
     producers: BTreeMap<u64, u32>,
     /// What other cores hold, as the home last said.
     others: Counts,
-    /// Whether the home must hear about these.
+    /// Whether the counts must be reported to the home.
     is_due: bool,
 }
 
-impl Stock {
+impl AccountCounts {
     fn own(&self, count: Count) -> u64 {
         match count {
             Count::Producers => self.producers.len() as u64,
@@ -64,30 +66,31 @@ impl Stock {
     }
 }
 
-/// One of a count, until it is dropped.
+/// One unit of a count, such as one connection. Dropping it gives the unit back.
 #[derive(Debug)]
 pub struct Held {
     account: Rc<Account>,
     count: Count,
-    /// The key of a producer.
+    /// The key of the producer, if the count is [`Count::Producers`].
     key: u64,
 }
 
 impl Held {
-    /// Leaves it to the census, which will find what this stood for.
-    pub fn keep(self) {
+    /// Keeps the unit counted without this guard. The next census finds what the unit stands for,
+    /// such as a new group.
+    pub fn keep_until_census(self) {
         self.account.add_counted(self.count, 1);
     }
 }
 
 impl Drop for Held {
     fn drop(&mut self) {
-        let mut stock = self.account.stock.borrow_mut();
-        stock.is_due = true;
+        let mut usage = self.account.usage.borrow_mut();
+        usage.is_due = true;
         if self.count != Count::Producers {
-            stock.held[self.count as usize] -= 1;
-        } else if let Some(others @ 2..) = stock.producers.remove(&self.key) {
-            stock.producers.insert(self.key, others - 1);
+            usage.held[self.count as usize] -= 1;
+        } else if let Some(connections @ 2..) = usage.producers.remove(&self.key) {
+            usage.producers.insert(self.key, connections - 1);
         }
     }
 }
@@ -97,7 +100,7 @@ impl Account {
         Account {
             owner,
             budgets: RefCell::default(),
-            stock: RefCell::default(),
+            usage: RefCell::default(),
             throttled: Cell::default(),
             refusals: Cell::new(0),
             logged_at: Cell::new(None),
@@ -111,7 +114,7 @@ impl Account {
         &self.owner
     }
 
-    /// Whether the quota's home has answered yet.
+    /// Whether the account has asked its home yet. It may have got no answer.
     pub fn is_informed(&self) -> bool {
         self.is_informed.get()
     }
@@ -126,9 +129,10 @@ impl Account {
         self.budgets.borrow_mut()[rate as usize].set_limit(rate, limit, now().since_start());
     }
 
-    /// Takes the limits of a tenant from the image. Its connections here may be idle, and a report
-    /// with an old limit would change the rate of the whole cluster.
-    pub(super) fn follow_tenant(&self, image: &Image) {
+    /// Updates a tenant's limits from the metadata. Call it before each report: idle connections do
+    /// not update the limits, and a report with an old limit would change the rate of the whole
+    /// cluster.
+    pub(super) fn update_tenant_limits(&self, image: &Image) {
         if let Some(tenant) = self.owner.as_tenant().and_then(|id| image.tenant(id)) {
             for (rate, quota) in TENANT_RATES {
                 self.set_limit(rate, tenant.quotas.limit(quota));
@@ -136,7 +140,7 @@ impl Account {
         }
     }
 
-    /// Pays for a request. Returns how long its connection must pause.
+    /// Charges `amount` to a rate. Returns how long the connection must be throttled.
     pub fn spend(&self, rate: Rate, amount: u64, now: Instant) -> Duration {
         self.budgets.borrow_mut()[rate as usize].spend(amount, now.since_start())
     }
@@ -146,8 +150,9 @@ impl Account {
         self.budgets.borrow()[rate as usize].delay(now.since_start())
     }
 
-    /// Whether a new connection may pass a long debt. All new ones together get as many requests
-    /// as one open connection, so that open ones cannot shut them out.
+    /// Whether a new connection may send a request although the owner is deep in debt. This
+    /// succeeds once in [`PAUSE_MAX`]. So all new connections together get as many requests as one
+    /// open connection, and open connections cannot shut them out.
     pub fn take_exception(&self) -> bool {
         let is_due = self
             .excepted_at
@@ -159,53 +164,55 @@ impl Account {
         is_due
     }
 
-    /// Counts a pause of a connection.
+    /// Adds the time for which a connection was throttled to the next report.
     pub fn paused(&self, pause: Duration) {
         self.throttled.set(self.throttled.get() + pause);
     }
 
     /// What the whole cluster holds, as far as this core knows.
     pub fn used(&self, count: Count) -> u64 {
-        let stock = self.stock.borrow();
-        stock
+        let usage = self.usage.borrow();
+        usage
             .own(count)
-            .saturating_add(stock.others[count as usize])
+            .saturating_add(usage.others[count as usize])
     }
 
+    /// What the other cores hold, as the home last said.
     pub(super) fn others(&self, count: Count) -> u64 {
-        self.stock.borrow().others[count as usize]
+        self.usage.borrow().others[count as usize]
     }
 
     /// Adds to a count until the next census.
     pub fn add_counted(&self, count: Count, amount: u64) {
-        let mut stock = self.stock.borrow_mut();
-        stock.counted[count as usize] += amount;
-        stock.is_due = true;
+        let mut usage = self.usage.borrow_mut();
+        usage.counted[count as usize] += amount;
+        usage.is_due = true;
     }
 
     /// Replaces one count of the last census.
     pub fn recount(&self, count: Count, amount: u64) {
-        self.stock.borrow_mut().counted[count as usize] = amount;
+        self.usage.borrow_mut().counted[count as usize] = amount;
     }
 
     pub(super) fn set_counted(&self, counts: Counts) {
-        let mut stock = self.stock.borrow_mut();
-        (stock.counted, stock.is_due) = (counts, true);
+        let mut usage = self.usage.borrow_mut();
+        usage.counted = counts;
+        usage.is_due = true;
     }
 
-    /// Takes one of a count. Also returns how many this core had before, or `None` if the producer
-    /// `key` is here already.
+    /// Takes one unit of a count, without a check of the limit. Also returns how many units this
+    /// core had before. That is `None` for a producer that this core already counts.
     pub(super) fn hold(self: &Rc<Self>, count: Count, key: u64) -> (Held, Option<u64>) {
-        let mut stock = self.stock.borrow_mut();
-        let mut before = Some(stock.own(count));
+        let mut usage = self.usage.borrow_mut();
+        let mut before = Some(usage.own(count));
         if count == Count::Producers {
-            let connections = stock.producers.entry(key).or_default();
+            let connections = usage.producers.entry(key).or_default();
             before = before.filter(|_| *connections == 0);
             *connections += 1;
         } else {
-            stock.held[count as usize] += 1;
+            usage.held[count as usize] += 1;
         }
-        stock.is_due = true;
+        usage.is_due = true;
         let account = Rc::clone(self);
         let held = Held {
             account,
@@ -217,7 +224,7 @@ impl Account {
 
     /// Whether a connection of this core has the producer.
     pub fn has_producer(&self, key: u64) -> bool {
-        self.stock.borrow().producers.contains_key(&key)
+        self.usage.borrow().producers.contains_key(&key)
     }
 
     /// Counts and logs a refusal. Returns the message for the client.
@@ -229,7 +236,7 @@ impl Account {
         };
         let message = quota.refusal(&self.owner.tenant, limit, used, remedy);
         self.refusals.set(self.refusals.get() + 1);
-        self.stock.borrow_mut().is_due = true;
+        self.usage.borrow_mut().is_due = true;
         let logged_at = self.logged_at.get();
         if logged_at.is_none_or(|at| at.elapsed() >= LOG_EVERY) {
             self.logged_at.set(Some(now()));
@@ -238,18 +245,19 @@ impl Account {
         message
     }
 
-    /// Whether the home must hear from this core.
+    /// Whether the account has something to report.
     pub(super) fn is_due(&self, now: Instant) -> bool {
         let is_active = |budget: &Budget| budget.is_active(now.since_start());
-        self.stock.borrow().is_due || self.budgets.borrow().iter().any(is_active)
+        self.usage.borrow().is_due || self.budgets.borrow().iter().any(is_active)
     }
 
     /// Whether the last census found nothing.
     pub(super) fn is_empty(&self) -> bool {
-        self.stock.borrow().counted == Counts::default()
+        self.usage.borrow().counted == Counts::default()
     }
 
-    pub(super) fn report(&self, new_producer: Option<u64>) -> AccountReport {
+    /// Builds the next report, and resets what is counted between reports.
+    pub(super) fn take_report(&self, new_producer: Option<u64>) -> AccountReport {
         let now = now().since_start();
         let mut budgets = self.budgets.borrow_mut();
         let rates = (0..).zip(budgets.iter_mut()).filter_map(|(rate, budget)| {
@@ -261,21 +269,22 @@ impl Account {
                 demand_ppm: spending.demand_ppm,
             })
         });
-        let mut stock = self.stock.borrow_mut();
-        stock.is_due = false;
+        let mut usage = self.usage.borrow_mut();
+        usage.is_due = false;
         AccountReport {
             owner: self.owner.clone(),
             rates: rates.collect(),
-            counts: std::array::from_fn(|at| stock.counted[at] + stock.held[at]),
-            producers: stock.producers.keys().copied().collect(),
+            counts: std::array::from_fn(|at| usage.counted[at] + usage.held[at]),
+            producers: usage.producers.keys().copied().collect(),
             new_producer,
             throttled_ms: u64::try_from(self.throttled.take().as_millis()).unwrap_or(u64::MAX),
             refusals: self.refusals.take(),
         }
     }
 
-    /// Follows the answer to a report. Without one, the cluster's `cores` share the rates.
-    pub(super) fn follow(&self, grant: Option<&AccountGrant>, cores: usize) {
+    /// Applies the home's answer to a report. Without an answer, this core keeps its share of each
+    /// rate, or takes an equal share among the cluster's `cores` if that is larger.
+    pub(super) fn apply_grant(&self, grant: Option<&AccountGrant>, cores: usize) {
         let now = now().since_start();
         let mut budgets = self.budgets.borrow_mut();
         self.is_informed.set(true);
@@ -285,7 +294,7 @@ impl Account {
             }
             return;
         };
-        self.stock.borrow_mut().others = grant.others;
+        self.usage.borrow_mut().others = grant.others;
         for of_rate in &grant.rates {
             let granted = QuotaGrant {
                 share_ppm: of_rate.share_ppm,

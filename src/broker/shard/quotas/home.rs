@@ -1,4 +1,5 @@
-//! The ledgers of the owners whose home this core is.
+//! A core's work as the home of quota owners: it keeps a ledger of each owner's use in the whole
+//! cluster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -19,7 +20,8 @@ use crate::asks::Ask;
 use crate::remote_asks::RemoteAsk;
 use crate::{LongWork, Shard};
 
-/// The most ledgers of one core, about 2 KB each. Further clients are limited core by core.
+/// The most ledgers of one core, about 2 KB each. A further client gets no ledger, so each core
+/// limits it separately. Tenants always get one.
 const LEDGERS_MAX: usize = 100_000;
 
 #[derive(Default)]
@@ -48,12 +50,19 @@ impl Ledgers {
         self.0.borrow().is_empty()
     }
 
-    /// Drops the ledger of a deleted tenant, so that the next one with its id begins at zero.
+    /// Drops the ledger of a deleted tenant, so that a new tenant with the same id begins at zero.
     pub(super) fn forget(&self, tenant: &str) {
         self.0.borrow_mut().remove(&QuotaOwner::of_tenant(tenant));
     }
 
-    fn book(&self, from: Reporter, report: AccountReport, now: Duration) -> Option<AccountGrant> {
+    /// Adds one core's report to its owner's ledger, and returns that core's share. `None` if there
+    /// is no room for a new ledger.
+    fn book_report(
+        &self,
+        from: Reporter,
+        report: AccountReport,
+        now: Duration,
+    ) -> Option<AccountGrant> {
         let mut all = self.0.borrow_mut();
         let is_client = report.owner.as_tenant().is_none();
         if all.len() >= LEDGERS_MAX && is_client && !all.contains_key(&report.owner) {
@@ -91,7 +100,7 @@ impl Ledgers {
 }
 
 impl CoreQuotas {
-    /// Never waits, so the reports of one core are booked in their order.
+    /// Answers the reports of one core. This never waits, so reports are booked in their order.
     fn book_reports(&self, exchange: ExchangeQuotas) -> QuotaGrants {
         let ledgers = &self.ledgers;
         let now = now().since_start();
@@ -99,7 +108,7 @@ impl CoreQuotas {
             self.began.notify_all();
         }
         let reports = exchange.reports.into_iter();
-        let grants = reports.map(|report| ledgers.book(exchange.from, report, now));
+        let grants = reports.map(|report| ledgers.book_report(exchange.from, report, now));
         let grants = grants.collect();
         let described = exchange.describe.map(|tenant| {
             let all = ledgers.0.borrow();
@@ -109,27 +118,30 @@ impl CoreQuotas {
         QuotaGrants { grants, described }
     }
 
-    /// Forgets the ledgers that no core needs, and shows those of tenants in the metrics.
-    pub async fn tend_ledgers(&self, tenants_max: usize) {
+    /// Removes the ledgers that no core reports to any more. Shows at most `tenants_max` tenants in
+    /// the metrics.
+    pub async fn expire_ledgers(&self, tenants_max: usize) {
         let ledgers = &self.ledgers.0;
         let owners: Vec<QuotaOwner> = ledgers.borrow().keys().cloned().collect();
         let mut shown = Vec::new();
         let mut work = LongWork::default();
         for owner in owners {
-            shown.extend(self.tend_ledger(&owner, tenants_max > 0));
+            shown.extend(self.expire_ledger(&owner, tenants_max > 0));
             work.yield_if_needed().await;
         }
         self.metrics.tenants.show(shown, tenants_max);
     }
 
-    fn tend_ledger(&self, owner: &QuotaOwner, is_shown: bool) -> Option<TenantFigures> {
+    /// Removes one ledger if it has expired. Otherwise returns its metrics, if `is_shown` is set
+    /// and the owner is a tenant.
+    fn expire_ledger(&self, owner: &QuotaOwner, is_shown: bool) -> Option<TenantFigures> {
         let mut all = self.ledgers.0.borrow_mut();
         let now = now().since_start();
         if !all.get_mut(owner)?.ledger.expire(now) {
             all.remove(owner);
             return None;
         }
-        // After the home has moved, its old ledger lasts a few seconds.
+        // After an owner's home has moved, the old ledger lasts a few seconds, and must not show.
         let is_home = || self.home_of(owner) == self.own_place();
         let id = owner.as_tenant().filter(|_| is_shown && is_home())?;
         let entry = all.get(owner)?;

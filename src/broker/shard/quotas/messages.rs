@@ -1,10 +1,10 @@
-//! What cores and homes say to each other, within a node and between nodes.
+//! The messages between accounts and their homes, within a node and between nodes.
 
 use std::net::IpAddr;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-/// Who spends: a tenant, or the clients that share a client quota.
+/// The owner of a quota: a tenant, or the clients that share a client quota.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub struct QuotaOwner {
     /// The tenant's id. Empty for the default tenant.
@@ -25,7 +25,8 @@ impl QuotaOwner {
         }
     }
 
-    /// An IP address. Each of its new connections is a request. No tenant has this id.
+    /// The owner for an IP address. Each new connection from the address counts as a request. Its
+    /// tenant id, `(ip)`, is one that no tenant can have.
     pub fn of_address(address: IpAddr) -> QuotaOwner {
         QuotaOwner {
             client_id: Some(address.to_canonical().to_string()),
@@ -86,19 +87,19 @@ pub struct ClusterUse {
     pub per_second: [u64; 6],
     /// By [`Count`](streambus_rules::quota::Count).
     pub counts: [u64; 5],
-    /// The pauses of its connections.
+    /// The total time for which the tenant's connections were throttled.
     pub throttled_ms: u64,
-    /// How often a count was at its limit.
+    /// How often a client was refused because a count was at its limit.
     pub refusals: u64,
 }
 
-/// Reports to the core that is the home of their owners.
+/// Sends reports to the core that is the home of their owners.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ExchangeQuotas {
     /// The node and the core that report.
     pub(super) from: (u16, u16),
     pub(super) reports: Vec<AccountReport>,
-    /// A tenant whose use is wanted.
+    /// A tenant whose [`ClusterUse`] the answer should have.
     pub(super) describe: Option<String>,
 }
 

@@ -1,11 +1,18 @@
 //! The quotas of tenants and clients on one core. [`streambus_rules::quota`] explains the method.
 //!
+//! An **owner** is a tenant, or the clients that share a client quota. Each core has an **account**
+//! for each owner that uses it. One core of the cluster is the owner's **home**: it sums up all
+//! accounts in a **ledger**, and divides the limits between the cores.
+//!
+//! A quota limits a **rate**, such as bytes per second, or a **count**, such as connections. A
+//! regular **census** finds the counts that are not tracked as they change, such as stored bytes.
+//!
 //! | To find out | Look in |
 //! |---|---|
 //! | what this core spends and holds for one owner | `account` |
-//! | how that gets to the owner's home, and how a count is claimed | `exchange` |
+//! | how an account is reported to its home, and how a count is claimed | `exchange` |
 //! | what this core knows as a home | `home` |
-//! | the messages between them | `messages` |
+//! | the messages between accounts and homes | `messages` |
 
 mod account;
 mod exchange;
@@ -33,10 +40,11 @@ use home::Ledgers;
 pub use home::figures_of;
 use messages::QuotaOwner;
 
-/// From this many accounts on a core, new client ids share one. A client chooses its id freely.
+/// With this many accounts on a core, all new client ids of a user share one account. The bound is
+/// needed because a client chooses its id freely.
 const ACCOUNTS_MAX: usize = 100_000;
 
-/// What each tenant has on one core.
+/// The counts of each tenant on one core, by tenant id.
 pub type TenantCensus = BTreeMap<String, Counts>;
 
 /// The accounts and ledgers of one core. Both are empty while no tenant or client quota is in use.
@@ -69,11 +77,12 @@ impl CoreQuotas {
         }
     }
 
-    /// Differs after each change of a quota. Never zero.
+    /// A number that grows with each change of a tenant or a client quota. Never zero.
     pub fn generation(&self) -> u64 {
         self.changes.get() + 1
     }
 
+    /// Reacts to a change of the metadata.
     pub(super) fn absorb(&self, delta: &Delta) {
         for deleted in delta.edits::<Tenant>().filter(|it| it.record.is_none()) {
             self.ledgers.forget(&deleted.key);
@@ -85,7 +94,8 @@ impl CoreQuotas {
         }
     }
 
-    /// The account of an owner. It ends once nobody refers to it and the home knows all about it.
+    /// Finds or creates the account of an owner. An account is removed once nothing refers to it,
+    /// and it has nothing more to report.
     pub fn account(&self, mut owner: QuotaOwner) -> Rc<Account> {
         let mut accounts = self.accounts.borrow_mut();
         if accounts.is_empty() {
@@ -102,7 +112,7 @@ impl CoreQuotas {
         self.accounts.borrow().values().cloned().collect()
     }
 
-    /// Waits until there is something to count, or to forget.
+    /// Waits until the cluster has a tenant, or this core has an account or a ledger.
     pub async fn in_use(&self) {
         loop {
             let began = self.began.notified();
@@ -115,8 +125,8 @@ impl CoreQuotas {
         }
     }
 
-    /// What each tenant stores on this core. Each replica counts for its part of one, so the sum of
-    /// all cores does not jump when a leader changes.
+    /// The bytes that each tenant stores on this core. A replica counts its size divided by the
+    /// replication factor, so the sum over all cores does not jump when a leader changes.
     pub async fn stored_by_tenants(&self) -> TenantCensus {
         let mut census = TenantCensus::new();
         let mut work = LongWork::default();
@@ -138,7 +148,8 @@ impl CoreQuotas {
         census
     }
 
-    /// Replaces what tenants are known to have on this core. The next exchange reports it.
+    /// Replaces the counts in the tenants' accounts with those of a new census. The next exchange
+    /// reports them.
     pub async fn take_census(&self, mut census: TenantCensus) {
         let mut work = LongWork::default();
         for account in self.all_accounts() {
