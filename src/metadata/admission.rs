@@ -1,7 +1,7 @@
-//! Which nodes a secured cluster takes, judged by the [`Protection`] in their registrations.
+//! Which nodes a secured cluster admits, by the [`Protection`] in their registrations.
 //!
-//! These rules catch wrong settings. They believe what a node says about itself: certificates and
-//! the shared secret keep strangers away.
+//! These rules catch wrong settings, not attackers: they believe what a node says about itself.
+//! Certificates and the shared secret keep strangers away.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_settings::protection::Protection;
@@ -45,8 +45,8 @@ impl Registration {
 }
 
 impl Image {
-    /// Checks a new node before it gets the metadata. `own` is the node that it has called, and
-    /// `is_proven` tells whether it has shown a certificate or the shared secret.
+    /// Checks a new node before it gets the metadata. `own` is the member that the new node has
+    /// called. `is_proven` tells whether the new node has shown a certificate or the shared secret.
     ///
     /// # Errors
     /// The refusal for the new node.
@@ -66,7 +66,8 @@ impl Image {
         check_not_weaker(protection, |fact| any_has(self, fact))
     }
 
-    /// The settings in which a member lacks a protection that another node has, even if it may.
+    /// The settings in which `node` lacks a protection that another node has, even if the weakness
+    /// is allowed.
     pub fn weakness_of(&self, node: NodeId) -> Option<&'static str> {
         let protection = self.registration(node)?.protection();
         protection.lack(|fact| any_has(self, fact))
@@ -94,8 +95,8 @@ fn needs_proof(image: &Image, counts: impl Fn(NodeId) -> bool) -> bool {
     nodes.any(|(node, one)| counts(node) && one.protection().has(Protection::NEEDS_PROOF))
 }
 
-/// A node that takes any caller for a node, although the cluster needs proof. Only the nodes for
-/// which `counts` holds are looked at.
+/// A node that accepts any caller as a node, although the cluster needs proof. Only the nodes for
+/// which `counts` returns `true` are considered.
 fn open_node(image: &Image, counts: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let is_open = |one: &Registration| {
         one.announces_protection() && !one.protection().has(Protection::DEMANDS_PROOF)
@@ -135,8 +136,9 @@ pub(super) fn check_join(image: &Image) -> Result<(), Refusal> {
 
 /// Refuses a node that is weaker than the cluster.
 ///
-/// A new node needs each protection that any node has. A node that restarts needs only those that
-/// all nodes had, itself too. So a cluster can gain one node by node, and turn back until the last.
+/// A new node needs each protection that any node has. A restarting node needs only those that all
+/// nodes had, including itself. So a cluster can gain a protection node by node, and can turn back
+/// until the last node has it.
 pub(super) fn check_registration(
     image: &Image,
     node: NodeId,

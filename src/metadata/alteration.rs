@@ -23,7 +23,7 @@ pub enum Alteration {
 }
 
 impl Alteration {
-    /// The value that it gives to a setting.
+    /// The value that the alteration gives to a setting.
     pub fn value_of(&self, name: &str) -> Option<&str> {
         match self {
             Alteration::Replace(pairs) => pairs.iter().find(|pair| pair.0 == name)?.1.as_deref(),
@@ -36,7 +36,7 @@ impl Alteration {
         }
     }
 
-    /// Whether a setting has no value afterwards, whatever it had before.
+    /// Whether the alteration leaves a setting without a value, whatever it had before.
     pub fn removes(&self, name: &str) -> bool {
         match self {
             Alteration::Replace(pairs) => pairs.iter().all(|pair| pair.0 != name),
@@ -47,7 +47,7 @@ impl Alteration {
         }
     }
 
-    /// Makes it give this value to a setting.
+    /// Changes the alteration, so that it gives this value to a setting.
     pub fn set(&mut self, name: &str, value: &str) {
         let name = name.to_owned();
         let value = Some(value.to_owned());
@@ -130,7 +130,7 @@ pub(super) struct Rules<'a> {
     pub(super) kind: &'a dyn Fn(&str) -> Result<Kind, SettingError>,
     /// Checks a value, and says what is wrong with it.
     pub(super) check: &'a dyn Fn(&str, &str) -> Result<(), SettingError>,
-    /// The current value of a setting. Changes of a list start from it.
+    /// The current value of a setting. `Append` and `Subtract` start from that value.
     pub(super) current: &'a dyn Fn(&str) -> String,
 }
 
@@ -209,7 +209,11 @@ fn changed_list(current: &str, items: &str, op: ConfigOp) -> String {
     let items = list_items(items);
     if op == ConfigOp::Append {
         let mut seen: BTreeSet<&str> = list.iter().copied().collect();
-        list.extend(items.into_iter().filter(|item| seen.insert(item)));
+        for item in items {
+            if seen.insert(item) {
+                list.push(item);
+            }
+        }
     } else {
         let removed: BTreeSet<&str> = items.into_iter().collect();
         list.retain(|item| !removed.contains(item));

@@ -5,6 +5,7 @@ use std::ops::Range;
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 use streambus_proto::tenant;
 use streambus_settings::cluster::{CORDONED, MAINTENANCE, NO_VOTE, SLOW_DISK};
 use streambus_settings::layers::{ConfigMap, Layers};
@@ -42,8 +43,8 @@ pub struct Limits {
     pub message_bytes_max: usize,
 }
 
-/// Decides a command. `file` has the settings of the node that received the command. The node that
-/// decides contributes nothing.
+/// Decides a command. `file` has the settings of the node that received the command. The
+/// controller's own settings play no part.
 ///
 /// # Errors
 /// The refusal to send to the client.
@@ -51,8 +52,8 @@ pub fn apply(image: &Image, command: &Command, file: &NodeFile) -> Result<Delta,
     apply_within(image, command, file, super::places::ALL)
 }
 
-/// As [`apply`]. `SetFenced` and `BalanceLeaders` look only at a `range` of all partitions, in the
-/// order of their topics' names. A node is fenced with the range that has the last partition.
+/// As [`apply`], but `SetFenced` and `BalanceLeaders` handle only a `range` of all partitions, in
+/// the order of topic names. The node itself is fenced by the range with the last partition.
 ///
 /// # Errors
 /// The refusal to send to the client. A range without changes is refused too.
@@ -64,6 +65,7 @@ pub fn apply_within(
 ) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file, range)?;
+    // Any command may touch topics or replicas, so these rules run after all of them.
     super::tenant_limits::enforce(image, &changes, file)?;
     super::restore_holds::enforce(image, &changes)?;
     safe_defaults::follow_topics(image, &mut changes, file);
@@ -124,7 +126,7 @@ fn decide(
             is_fenced,
         } => {
             let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced, range)?;
-            let stop = clean_stops::with_fence(image, (*node, *broker_epoch), *is_fenced, file);
+            let stop = clean_stops::with_fence(image, *node, *broker_epoch, *is_fenced, file);
             stop.into_iter().chain(spread(image, fenced)).collect()
         }
         Command::ChangeInSync { leader, changes } => {
@@ -136,16 +138,28 @@ fn decide(
             id,
             index,
             destinations,
-        } => match destinations {
-            Some(destinations) => reassignments::start(image, (*id, *index), destinations)?,
-            None => reassignments::cancel(image, *id, *index)?,
-        },
+        } => {
+            let key = PartitionKey {
+                topic: *id,
+                index: *index,
+            };
+            match destinations {
+                Some(destinations) => reassignments::start(image, key, destinations)?,
+                None => reassignments::cancel(image, key)?,
+            }
+        }
         Command::SpreadInternalTopics => add_missing_replicas(image, file)?,
         Command::ElectLeader {
             id,
             index,
             election,
-        } => reassignments::elect(image, (*id, *index), *election)?,
+        } => {
+            let key = PartitionKey {
+                topic: *id,
+                index: *index,
+            };
+            reassignments::elect(image, key, *election)?
+        }
         Command::Join(joining) => members::join(image, joining)?,
         Command::Promote { raft_id } => members::promote(image, *raft_id)?,
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
@@ -158,7 +172,7 @@ fn decide(
 /// Gives topics the replicas that they lack because the cluster was too small.
 fn add_missing_replicas(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
     let settings = NodeSettings::resolve(&file.layers(image));
-    let spread = reassignments::spread(image, |topic| {
+    let added = reassignments::spread(image, |topic| {
         let replicas = if topic.name.starts_with("__transaction") {
             settings.transactions.state_log_replication_factor
         } else {
@@ -166,14 +180,16 @@ fn add_missing_replicas(image: &Image, file: &NodeFile) -> Result<Vec<Change>, R
         };
         usize::try_from(replicas).unwrap_or(1)
     });
-    let (mut changes, refusal) = match spread {
+    let (mut changes, refusal) = match added {
         Ok(changes) => (changes, None),
         Err(refusal) => (Vec::new(), Some(refusal)),
     };
     wanted_replicas::follow_growth(image, file, &mut changes);
-    refusal
-        .filter(|_| changes.is_empty())
-        .map_or(Ok(changes), Err)
+    // Without a new replica, there may still be a reached replication factor to forget.
+    match refusal {
+        Some(refusal) if changes.is_empty() => Err(refusal),
+        _ => Ok(changes),
+    }
 }
 
 pub(crate) fn create_topic(
@@ -217,10 +233,8 @@ pub(crate) fn create_topic(
                 ));
             }
             check_growth(image, name, 0, manual.len(), file)?;
-            (
-                manual_places(image, manual, None)?,
-                manual[0].replicas.len(),
-            )
+            let factor = manual[0].replicas.len();
+            (manual_places(image, manual, None)?, factor)
         }
     };
     let topics_max = file.limits.topics_max;
@@ -244,19 +258,24 @@ pub(crate) fn create_topic(
         partitions,
         configs,
     };
-    let wanted = wanted_replicas::store(image, id, (factor, replicas))?;
+    let wanted = wanted_replicas::store(image, id, factor, replicas)?;
     Ok([created].into_iter().chain(wanted).collect())
 }
 
 fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
-    let own = match tenant::split(name) {
-        Some((id, own)) if image.tenant(id).is_some() => image.lasting_tenant(id).map(|_| own)?,
+    let own_name = match tenant::split(name) {
+        Some((id, own_name)) if image.tenant(id).is_some() => {
+            // A tenant that is being deleted gets no new topics.
+            image.lasting_tenant(id)?;
+            own_name
+        }
         _ => name,
     };
-    topic_name::check(own)
+    topic_name::check(own_name)
         .map_err(|why| Refusal::new(ErrorCode::InvalidTopicException, why.to_string()))?;
-    if own.len() < name.len() && topic_name::is_reserved(own) {
-        let message = format!("Creation of internal topic {own} is prohibited.");
+    let has_tenant = own_name.len() < name.len();
+    if has_tenant && topic_name::is_reserved(own_name) {
+        let message = format!("Creation of internal topic {own_name} is prohibited.");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
     if name == "__cluster_metadata" {
@@ -340,8 +359,10 @@ fn check_growth(
     Ok(())
 }
 
-/// Places for new partitions. Each replica needs a node of its own, which may be out of service. So
-/// they get fewer replicas if the factor counts the cores of a node.
+/// Chooses places for new partitions. Each replica needs a node of its own, which may be fenced.
+///
+/// A client that sees each core as a broker may ask for more replicas than there are nodes. The
+/// partitions then get one replica on each node: see [`wanted_replicas`].
 fn auto_places(
     image: &Image,
     count: usize,
@@ -349,10 +370,14 @@ fn auto_places(
 ) -> Result<Vec<PartitionPlace>, Refusal> {
     let mut placement = Placement::new(image);
     let replicas = replication_factor.min(placement.nodes());
-    let of_nodes = image
+    let brokers_by_node = image
         .nodes()
         .map(|(node, _)| plans::brokers_of(image, node));
-    let brokers = if replicas == 0 { 0 } else { of_nodes.sum() };
+    let brokers = if replicas == 0 {
+        0
+    } else {
+        brokers_by_node.sum()
+    };
     if replication_factor > brokers {
         return Err(Refusal::too_few_brokers(replication_factor, brokers));
     }
@@ -374,7 +399,8 @@ fn new_place(image: &Image, replicas: Vec<Replica>) -> Option<PartitionPlace> {
     })
 }
 
-/// The places that a client chose. `replication_factor` is that of the topic's existing partitions.
+/// Checks and completes the places that a client chose. `replication_factor` is given if the topic
+/// already has partitions.
 fn manual_places(
     image: &Image,
     manual: &[ManualPartition],
@@ -385,29 +411,29 @@ fn manual_places(
     let mut placement = Placement::new(image);
     let mut places = Vec::with_capacity(manual.len());
     for partition in manual {
-        let replicas = partition.destinations();
-        plans::check(image, &replicas)?;
+        let asked = partition.destinations();
+        plans::check(image, &asked)?;
         match factor {
-            Some(factor) if factor != replicas.len() => {
+            Some(factor) if factor != asked.len() => {
                 return Err(wrong(format!(
                     "The manual partition assignment includes a partition with {} replica(s), but this \
                      is not consistent with previous partitions, which have {factor} replica(s).",
-                    replicas.len()
+                    asked.len()
                 )));
             }
-            _ => factor = Some(replicas.len()),
+            _ => factor = Some(asked.len()),
         }
-        let replicas = plans::on_distinct_nodes(image, &mut placement, &replicas, &[]);
-        let replicas = replicas.iter().enumerate().map(|(rank, one)| {
-            let node = one.node;
-            let named = one.lanes.first();
-            let named = named.map(|lane| placement::lane_of_core(image, node, *lane));
-            let lane = named.unwrap_or_else(|| placement.lane(node, rank));
-            image
-                .check_lane(node, lane)
-                .map(|()| Replica { node, lane })
-        });
-        let replicas = replicas.collect::<Result<Vec<Replica>, _>>()?;
+        let destinations = plans::on_distinct_nodes(image, &mut placement, &asked, &[]);
+        let mut replicas = Vec::with_capacity(destinations.len());
+        for (rank, destination) in destinations.iter().enumerate() {
+            let node = destination.node;
+            let lane = match destination.lanes.first() {
+                Some(named) => placement::lane_of_core(image, node, *named),
+                None => placement.lane(node, rank),
+            };
+            image.check_lane(node, lane)?;
+            replicas.push(Replica { node, lane });
+        }
         let place = new_place(image, replicas).ok_or_else(|| {
             wrong(format!(
                 "All brokers specified in the manual partition assignment for partition {} are fenced \
@@ -428,8 +454,8 @@ pub(super) fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Resul
             "Topic deletion is disabled: topics.delete_topic_enable is false",
         ));
     }
-    // If all replicas of a partition are lost, only a new topic gives its groups a coordinator
-    // again.
+    // An internal topic may be deleted only if a partition has no replica in service. If all its
+    // replicas are lost, only a new topic gives the partition's groups a coordinator again.
     let has_a_copy = |place: &PartitionPlace| {
         let mut replicas = place.replicas.iter();
         replicas.any(|replica| image.replica_serves(place, replica.node))
@@ -457,7 +483,7 @@ pub(super) fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Resul
 }
 
 /// The maximum number of remembered deleted topics: 1.6 MB of a snapshot. A topic is forgotten once
-/// its data has left all lanes, usually after some seconds.
+/// all lanes have removed its data, usually after some seconds.
 const DELETED_TOPICS_MAX: usize = 100_000;
 
 fn forget_topics(image: &Image, ids: &[TopicId]) -> Change {
@@ -504,17 +530,18 @@ fn create_partitions(
     let factor = reassignments::planned_replicas(image, topic.id, 0);
     let partitions = match manual {
         Some(manual) => {
-            // A client may also name as many brokers as the topic's creator has asked for.
-            let named = manual.first().map(|one| one.replicas.len());
+            // A topic that still waits for nodes has fewer replicas than its creator asked for. The
+            // client may list either number of brokers.
+            let listed = manual.first().map(|partition| partition.replicas.len());
             let wanted = image
                 .wanted_replicas(topic.id)
-                .filter(|wanted| Some(*wanted) == named);
+                .filter(|wanted| Some(*wanted) == listed);
             manual_places(image, manual, wanted.or(Some(factor)))?
         }
         None => auto_places(image, added, factor)?,
     };
     let placed = partitions.first().map_or(0, |place| place.replicas.len());
-    let wanted = wanted_replicas::store(image, topic.id, (factor, placed))?;
+    let wanted = wanted_replicas::store(image, topic.id, factor, placed)?;
     let added = Change::PartitionsAdded {
         id: topic.id,
         first,
@@ -523,6 +550,7 @@ fn create_partitions(
     Ok([added].into_iter().chain(wanted).collect())
 }
 
+/// How many partitions a topic gains if their number grows from `first` to `count`.
 fn added_partitions(name: &str, first: i32, count: i32) -> Result<usize, Refusal> {
     if count == first {
         let message = format!("Topic already has {first} partition(s).");
@@ -553,10 +581,14 @@ fn alter_topic_config(
     super::restore_holds::keep(&topic.configs, alteration, &mut configs);
     replication::check_caching(image, &configs)?;
     conditions::check(image, name, &configs)?;
-    let planned = |index| reassignments::planned_replicas(image, topic.id, index);
-    let replicas = (0..topic.partition_count()).map(planned).min();
-    // A cancelled reassignment may have left too few. Other settings can still be changed.
-    let replicas = replicas.filter(|_| !image.asks_for_majority(topic));
+    let replicas = if image.asks_for_majority(topic) {
+        // A cancelled reassignment may have left too few replicas for majority commits. That must
+        // not block changes of other settings.
+        None
+    } else {
+        let planned = |index| reassignments::planned_replicas(image, topic.id, index);
+        (0..topic.partition_count()).map(planned).min()
+    };
     majority::check_topic(image, &configs, replicas.unwrap_or(usize::MAX))?;
     dead_letters::check_version(image, &configs)?;
     check_internal(topic, &configs)?;
@@ -568,8 +600,8 @@ fn alter_topic_config(
     })
 }
 
-/// The state of groups and transactions is the last record of each key. So retention must not
-/// delete it.
+/// Checks that an internal topic stays compacted. The last record of each key is the state of a
+/// group or transaction, so retention must not delete that record.
 fn check_internal(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
     let policy = configs.get("cleanup.policy");
     if !topic.is_internal() || policy.is_some_and(|policy| policy.trim() == "compact") {
@@ -629,10 +661,10 @@ fn alter_broker_config(
         let message = format!("there is no node {}", node.0);
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
-    let of_one_node = alteration
+    let node_only_setting = alteration
         .names_with_values()
         .find(|name| [CORDONED, MAINTENANCE, NO_VOTE, SLOW_DISK].contains(name));
-    if let (ConfigScope::Cluster, Some(name)) = (scope, of_one_node) {
+    if let (ConfigScope::Cluster, Some(name)) = (scope, node_only_setting) {
         let message = format!("{name} can't hold for all nodes; set it for one broker");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
@@ -649,9 +681,12 @@ fn alter_broker_config(
     let layers = file.layers(image);
     let current = |name: &str| {
         let setting = table::broker(name);
-        let found = setting.map(|setting| layers.of_broker(setting));
-        let found = found.into_iter().flatten().find(|found| found.name == name);
-        found.map_or_else(String::new, |found| found.value)
+        let synonyms = setting.map(|setting| layers.of_broker(setting));
+        let found = synonyms
+            .into_iter()
+            .flatten()
+            .find(|synonym| synonym.name == name);
+        found.map_or_else(String::new, |synonym| synonym.value)
     };
     let rules = Rules {
         noun: "broker",

@@ -11,22 +11,22 @@ use super::node::NodeId;
 use super::view::NodeFile;
 use super::{DiskState, eligible, places, tables::log_polls};
 
-/// How much work a node should get. Of two replicas in sync, that with the lower availability
-/// leads.
+/// How much work a node should get. The variants are ordered from best to worst, so of two in-sync
+/// replicas the one with the smaller value leads.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum NodeAvailability {
-    /// All work.
+    /// The node takes all work.
     Full,
-    /// An operator wants it to lead nothing, and to get no new replicas.
+    /// An operator wants the node to lead nothing, and to get no new replicas.
     Maintenance,
-    /// Its disk is slow. Producers should not wait for its replicas either.
+    /// The node's disk is slow. Producers should not wait for its replicas either.
     SlowDisk,
-    /// It is fenced.
+    /// The node is fenced.
     OutOfService,
 }
 
 impl Image {
-    /// Whether one of the states of a node is on.
+    /// Whether the boolean broker setting `name` is `true` for this node in the metadata.
     pub(super) fn is_set(&self, node: NodeId, name: &str) -> bool {
         let configs = self.broker_configs(ConfigScope::Node(node));
         let value = configs.and_then(|configs| configs.get(name));
@@ -46,7 +46,7 @@ impl Image {
         }
     }
 
-    /// Whether an operator has taken the work of a node. It may be out of service too.
+    /// Whether an operator has put a node into maintenance. The node may also be fenced.
     pub fn is_in_maintenance(&self, node: NodeId) -> bool {
         self.is_set(node, MAINTENANCE)
     }
@@ -69,12 +69,13 @@ impl Image {
         self.availability(node).max(of_disk)
     }
 
-    /// The same for an election, where a node with broken links comes after all others in service.
+    /// A sort key for leader candidates: the smallest is the best. A node that is avoided for its
+    /// broken links comes after all other nodes in service.
     pub(crate) fn leader_rank(&self, place: &PartitionPlace, node: NodeId) -> impl Ord + use<> {
         let availability = self.replica_availability(place, node);
         let is_out = availability == NodeAvailability::OutOfService;
-        let broken = self.cut_off_from(node).count();
-        (is_out, self.is_avoided(node), availability, broken)
+        let broken_links = self.cut_off_from(node).count();
+        (is_out, self.is_avoided(node), availability, broken_links)
     }
 
     fn replica_disk(&self, place: &PartitionPlace, node: NodeId) -> DiskState {
@@ -83,7 +84,7 @@ impl Image {
         disk.map_or(DiskState::Sound, |disk| disk.state)
     }
 
-    /// The same, and by its own damage.
+    /// As [`Image::replica_availability`], but a damaged replica counts like one on a slow disk.
     fn replica_fitness(
         &self,
         key: PartitionKey,
@@ -95,15 +96,17 @@ impl Image {
         self.replica_availability(place, node).max(of_damage)
     }
 
-    /// Whether producers should not wait for a follower. They would gain nothing if the leader is
-    /// as bad.
+    /// Whether producers should not wait for the follower on `node`: the leader cannot reach it, or
+    /// it is slow or damaged. Producers would gain nothing if the leader is just as slow.
     pub fn is_burden(&self, key: PartitionKey, place: &PartitionPlace, node: NodeId) -> bool {
-        let [own, leader] = [node, place.leader].map(|it| self.replica_fitness(key, place, it));
-        (own == NodeAvailability::SlowDisk && leader < own)
+        let follower = self.replica_fitness(key, place, node);
+        let leader = self.replica_fitness(key, place, place.leader);
+        (follower == NodeAvailability::SlowDisk && leader < follower)
             || self.is_link_broken(place.leader, node)
     }
 
-    /// A slow, damaged or unreached follower that the ISR can spare. The leader asks to remove it.
+    /// A slow, damaged or unreachable follower that the ISR can spare. The leader asks the
+    /// controller to remove that follower.
     pub fn slow_replica(
         &self,
         key: PartitionKey,
@@ -120,7 +123,7 @@ impl Image {
         let topic = self.topic_by_id(key.topic);
         let place = self.place(key);
         let both = topic.zip(place);
-        both.is_some_and(|(topic, place)| better_leader(self, topic, (key, place)).is_some())
+        both.is_some_and(|(topic, place)| better_leader(self, topic, key, place).is_some())
     }
 
     /// How fit a node is for a new replica, with the best of its lanes.
@@ -141,32 +144,19 @@ pub(super) fn balance(
     let mut changes = Vec::new();
     for (topic, index, place) in places::within(image, range) {
         let settings = || image.resolve_topic(&file.layers(image), topic);
-        let id = topic.id;
         let key = PartitionKey {
             topic: topic.id,
             index,
         };
-        if let Some(better) = better_leader(image, topic, (key, place)) {
-            // A new leader would find the longer log here, and hand back. So the present one
-            // ends its election and gives up its slack first, if it can.
-            let is_stuck = if place.is_electing() {
-                place
-                    .members()
-                    .any(|it| image.is_link_broken(place.leader, it))
-            } else {
-                // Giving up slack takes the word of the followers.
-                let mut followers = place.in_sync.iter().filter(|it| **it != place.leader);
-                followers.all(|it| image.is_link_broken(place.leader, *it))
-                    && place.in_sync.len() > 1
-                    || eligible::waits(image, (id, index), place)
-            };
-            let gives_up_slack = place.slack.is_some() && image.is_led(place) && !is_stuck;
-            let place = better;
-            changes.extend((!gives_up_slack).then_some(Change::PartitionChanged {
-                id,
-                index,
-                place,
-            }));
+        if let Some(better) = better_leader(image, topic, key, place) {
+            // With slack, a new leader would find that the present one has a longer log, and would
+            // hand back. So the present leader first gives up its slack, if it can.
+            let waits_for_leader = place.slack.is_some()
+                && image.is_led(place)
+                && !cannot_give_up_slack(image, key, place);
+            if !waits_for_leader {
+                changes.push(Change::partition_changed(key, better));
+            }
         } else if !image.is_led(place) && settings().unclean_leader_election_enable {
             changes.extend(log_polls::elect(image, key, place).into_iter().flatten());
         }
@@ -178,12 +168,27 @@ pub(super) fn balance(
     Ok(changes)
 }
 
-/// The place with a leader of better availability, or with the first replica as its leader.
-/// Replicas that are unneeded after a reassignment do not lead again.
+/// Whether broken links or a small ISR keep the leader from giving up its slack.
+fn cannot_give_up_slack(image: &Image, key: PartitionKey, place: &PartitionPlace) -> bool {
+    let is_unreachable = |node: NodeId| image.is_link_broken(place.leader, node);
+    if place.is_electing() {
+        // The leader must first compare its log with those of the members.
+        return place.members().any(is_unreachable);
+    }
+    // The followers must confirm that they have all committed records.
+    let in_sync = place.in_sync.iter().copied();
+    let mut followers = in_sync.filter(|node| *node != place.leader);
+    let reaches_no_follower = place.in_sync.len() > 1 && followers.all(is_unreachable);
+    reaches_no_follower || eligible::waits(image, key, place)
+}
+
+/// The place with a leader of better availability, or with the preferred leader. `None` if the
+/// present leader should stay. A replica that a reassignment no longer needs is not elected.
 fn better_leader(
     image: &Image,
     topic: &Topic,
-    (key, place): (PartitionKey, &PartitionPlace),
+    key: PartitionKey,
+    place: &PartitionPlace,
 ) -> Option<PartitionPlace> {
     let reassignment = image.reassignment(key.topic, key.index);
     let unneeded = reassignment.map_or_else(Vec::new, |it| it.unneeded(image, topic, place));
@@ -191,18 +196,18 @@ fn better_leader(
     if image.replica_disk(place, place.leader) == DiskState::Failed {
         return place.without_lost(place.leader, image);
     }
-    // A leader that has just restarted keeps its partitions. A silent one loses them by its fence.
-    // A leader that is unneeded hands over by itself.
-    // A leader with broken links may be unable to compare logs, so a better connected node leads.
+    // A leader that has just restarted keeps its partitions, and a silent one loses them when it is
+    // fenced. A leader that a reassignment no longer needs hands over by itself. But a leader with
+    // broken links may be unable to compare logs, so a better connected node replaces it.
     let is_cut_off = place.is_electing() && image.cut_off_from(place.leader).next().is_some();
     if !(image.is_led(place) || is_cut_off) || unneeded.contains(&place.leader) {
         return None;
     }
-    // A first replica further back in the set may have had a torn tail. Its leader moves it to the
-    // front when it has all records.
+    // A first replica that is not at the front of the ISR may have had a torn tail. The leader
+    // moves that replica to the front once it has all records.
     let first = place.replicas.first()?.node;
     let is_preferred = |node: NodeId| node == first && place.in_sync.first() == Some(&first);
-    // A coordinator talks to all nodes, and any other leader to its replicas.
+    // A coordinator talks to all nodes. Any other leader talks only to the nodes of its replicas.
     let is_needed = |other: &NodeId| topic.is_internal() || place.lane_on(*other).is_some();
     let rank = |node: &NodeId| {
         (

@@ -1,17 +1,17 @@
 //! The rules for nodes: which of them serve, who leads a partition, and whose replicas are in sync.
 //!
-//! A node registers at each start and is fenced first. It is unfenced once it serves, and fenced
-//! again when the controller no longer hears from it. A node that is fenced for its silence leads
-//! nothing, unless it has the only replica that is in sync: then the partition waits for it.
+//! A node registers at each start and begins fenced. The controller unfences the node once it
+//! serves, and fences it again when its heartbeats stop. A node that is fenced for missed
+//! heartbeats leads nothing, unless it has the only in-sync replica: then the partition waits.
 //!
-//! A restart alone takes no replica out of an ISR: what the replica reported was durable. After a
-//! power failure of all nodes, any of them can lead. It first compares its log with the others',
-//! and asks for a [succession](InSyncChange::succession) if one of them has more.
+//! A restart alone takes no replica out of an ISR, because replicas report only durable records.
+//! After a power failure of all nodes, any of them can lead. The new leader first compares its log
+//! with the others, and asks for a [succession](InSyncChange::succession) if one has more records.
 //! Topics with `write.caching` differ: see [`crate::tables::awaited_logs`].
 //!
-//! Elections prefer the front of the ISR, and of the eligible replicas. A replica whose log had
-//! a torn tail goes to the back, because a damaged acknowledged commit looks the same as a torn
-//! tail.
+//! Elections prefer the front of the ISR, and then the front of the eligible replicas. A replica
+//! whose log had a torn tail moves to the back of its list, because an acknowledged commit that was
+//! damaged later looks the same as a torn tail.
 
 use std::collections::BTreeSet;
 
@@ -34,24 +34,25 @@ pub struct InSyncChange {
     pub topic: TopicId,
     /// The partition's index.
     pub index: i32,
-    /// The epoch in which the node leads the partition.
+    /// The leader epoch in which the requesting node leads the partition.
     pub leader_epoch: LeaderEpoch,
-    /// The epoch of the place that the leader knows. The change is refused if it is not the current
-    /// one (KIP-497).
+    /// The partition epoch that the leader knows. The change is refused if that epoch is not the
+    /// current one (KIP-497).
     pub partition_epoch: i32,
-    /// The new set. Each node comes with its broker epoch as the leader knows it, because a node
+    /// The new ISR. Each node comes with its broker epoch as the leader knows it, because a node
     /// that has restarted since may have lost records (KIP-903).
     pub in_sync: Vec<(NodeId, u64)>,
-    /// Whether a reassignment no longer needs the leader, and the leader has seen that every
-    /// replica in the set has all committed records. The controller then elects one of them.
+    /// Whether the leader asks the controller to elect another replica of the ISR. A leader asks
+    /// when a reassignment no longer needs it, and each replica of the ISR has all committed
+    /// records. In a [succession](Self::succession), this says that the leader has lost records.
     pub hands_over: bool,
 }
 
 impl InSyncChange {
-    /// Asks to elect a replica that has more records than the leader. It comes with the broker
-    /// epoch of its node. A leader that `has_lost` records leaves the ISR.
+    /// Asks to elect a replica that has more records than the leader. `successor` is that replica's
+    /// node and its broker epoch. A leader that `has_lost` records leaves the ISR.
     ///
-    /// The request is a set of the successor alone. Earlier releases refuse that.
+    /// The request is encoded as an ISR of the successor alone. Earlier releases refuse that.
     pub fn succession(
         key: PartitionKey,
         place: &PartitionPlace,
@@ -78,9 +79,11 @@ impl InSyncChange {
 }
 
 impl PartitionPlace {
-    /// The place without `node` in the ISR. If it was the leader, the best other replica leads
-    /// that is in sync. If it was alone in the set, an eligible replica in service leads. `None` if
-    /// the set stays as it is, because the node is not in it or there is no other replica.
+    /// The place with `node` removed from the ISR.
+    ///
+    /// If the node was the leader, the best remaining in-sync replica leads. If the node was alone
+    /// in the ISR, an eligible replica in service leads. Returns `None` if the ISR stays as it is,
+    /// because the node is not in the ISR or no other replica can lead.
     pub(super) fn without(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         if !self.in_sync.contains(&node) {
             return None;
@@ -107,13 +110,14 @@ impl PartitionPlace {
         })
     }
 
-    /// The place after a start of `node` that found a torn tail. `None` if its replica does not
-    /// count.
+    /// The place after `node` has started with a torn tail: its replica moves to the back of the
+    /// ISR or of the eligible replicas. `None` if the replica is in neither list.
     fn with_torn_tail(&self, node: NodeId) -> Option<PartitionPlace> {
         if !self.is_complete_on(node) {
             return None;
         }
         let mut place = self.touched();
+        // The sort is stable and `false` sorts first, so only `node` moves.
         place.in_sync.sort_by_key(|other| *other == node);
         place.eligible_leaders.sort_by_key(|other| *other == node);
         if self.leader == node {
@@ -123,14 +127,19 @@ impl PartitionPlace {
         Some(place)
     }
 
-    /// The place after its leader has found a replica with more records. All others stay in the
-    /// ISR, because one of them may have still more, or may still have a lease.
+    /// The place after the leader has handed over to `successor`, which has more records.
+    ///
+    /// The successor moves to the front of the ISR. The old leader moves to the back, or leaves if
+    /// it `has_lost` records. All other replicas stay in the ISR, because one of them may have even
+    /// more records, or may still hold a lease.
     pub(super) fn succeeded_by(&self, successor: NodeId, has_lost: bool) -> PartitionPlace {
+        let mut in_sync = vec![successor];
         let others = self.in_sync.iter().copied();
-        let others = others.filter(|node| ![successor, self.leader].contains(node));
-        let last = (!has_lost).then_some(self.leader);
-        let mut place =
-            self.with_in_sync([successor].into_iter().chain(others).chain(last).collect());
+        in_sync.extend(others.filter(|node| *node != successor && *node != self.leader));
+        if !has_lost {
+            in_sync.push(self.leader);
+        }
+        let mut place = self.with_in_sync(in_sync);
         place.eligible_leaders.retain(|node| *node != self.leader);
         PartitionPlace {
             leader: successor,
@@ -139,7 +148,8 @@ impl PartitionPlace {
         }
     }
 
-    /// The place with another leader. One that was not in the ISR is alone in it then.
+    /// The place with `leader` as its leader, in the next leader epoch. A leader from outside the
+    /// ISR becomes the only member of the ISR.
     pub(super) fn led_by(&self, leader: NodeId) -> PartitionPlace {
         let mut place = if self.in_sync.contains(&leader) {
             self.touched()
@@ -158,23 +168,27 @@ impl PartitionPlace {
         }
     }
 
-    /// As [`PartitionPlace::without`], for a node whose replica may have lost records. The
-    /// partition rather waits for an eligible replica than lets this one lead.
+    /// As [`PartitionPlace::without`], for a node whose replica may have lost records. That replica
+    /// does not become or stay eligible. Rather than let it lead, the partition waits for an
+    /// eligible replica that is out of service.
     pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
-        let is_eligible = self.eligible_leaders.contains(&node);
-        let place = self.without(node, image).or_else(|| {
-            let next = self.best_of(&self.eligible_leaders, image)?;
-            (self.leader == node).then(|| self.led_by(next))
-        });
-        let place = place.or_else(|| is_eligible.then(|| self.touched()));
-        place.map(|mut place| {
-            place.eligible_leaders.retain(|other| *other != node);
+        let mut place = if let Some(place) = self.without(node, image) {
             place
-        })
+        } else if self.leader == node
+            && let Some(eligible) = self.best_of(&self.eligible_leaders, image)
+        {
+            self.led_by(eligible)
+        } else if self.eligible_leaders.contains(&node) {
+            self.touched()
+        } else {
+            return None;
+        };
+        place.eligible_leaders.retain(|other| *other != node);
+        Some(place)
     }
 
-    /// The place without any complete replica. Nobody leads it until an unclean election, which
-    /// prefers the node `best`.
+    /// The place with an empty ISR and no eligible replicas. The partition is offline until an
+    /// unclean election, which prefers the node `best`.
     pub(super) fn offline(&self, best: NodeId) -> PartitionPlace {
         PartitionPlace {
             in_sync: Vec::new(),
@@ -184,8 +198,8 @@ impl PartitionPlace {
         }
     }
 
-    /// The same for a replica that has lost records. An unclean election without a poll prefers
-    /// the last leader, so that becomes another replica.
+    /// As [`PartitionPlace::offline`], after the replica on `lost` has lost records. An unclean
+    /// election without a poll prefers the last leader, so another replica is named as the leader.
     pub(super) fn offline_without(&self, lost: NodeId) -> PartitionPlace {
         let mut nodes = self.replicas.iter().map(|replica| replica.node);
         self.offline(nodes.find(|node| *node != lost).unwrap_or(lost))
@@ -196,14 +210,14 @@ impl PartitionPlace {
         self.with_in_sync(self.in_sync.clone())
     }
 
-    /// The first of these replicas with the best availability.
+    /// The best leader among `nodes`, by [`Image::leader_rank`]. Of equals, the first one wins.
     fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
         let nodes = nodes.iter().copied();
         nodes.min_by_key(|node| image.leader_rank(self, *node))
     }
 
-    /// The place with another ISR. Replicas that leave the set are eligible, unless records
-    /// can be committed without them: see [`super::eligible`].
+    /// The place with another ISR, in the next partition epoch. Replicas that leave the ISR become
+    /// eligible. [`super::eligible`] removes them again if records can be committed without them.
     fn with_in_sync(&self, in_sync: Vec<NodeId>) -> PartitionPlace {
         let before = self.eligible_leaders.iter().chain(&self.in_sync).copied();
         PartitionPlace {
@@ -224,10 +238,10 @@ fn next_epoch(epoch: LeaderEpoch) -> LeaderEpoch {
 pub struct DataDirectory {
     /// See [`Member::raft_id`](crate::Member::raft_id).
     pub raft_id: u64,
-    /// Whether it still has all records. A repair may have dropped some.
+    /// Whether the directory still has all records. A repair may have dropped some.
     pub is_whole: bool,
     /// Whether a write-ahead log ended with an incomplete commit. Usually a crash has interrupted
-    /// it, but an acknowledged commit that was damaged later looks the same.
+    /// that commit, but an acknowledged commit that was damaged later looks the same.
     pub has_torn_tail: bool,
 }
 
@@ -235,17 +249,13 @@ pub struct DataDirectory {
 pub(super) fn register(
     image: &Image,
     node: NodeId,
-    DataDirectory {
-        raft_id,
-        is_whole,
-        has_torn_tail,
-    }: DataDirectory,
+    directory: DataDirectory,
     registration: &Registration,
 ) -> Result<Vec<Change>, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
     registration.versions.check(image.version())?;
     let mut members = image.members();
-    if members.any(|member| member.node == node && member.raft_id != raft_id) {
+    if members.any(|member| member.node == node && member.raft_id != directory.raft_id) {
         return refused(format!(
             "node {} of this cluster has another data directory; set node.id to a free number, or start this node with the data directory of node {}",
             node.0, node.0
@@ -278,32 +288,52 @@ pub(super) fn register(
         },
     ];
     changes.extend(rebalance);
-    changes.extend(places(image).filter_map(|(id, index, place)| {
-        if planted::on("reuse-the-leader-epoch") && is_whole {
-            return None;
+    for (topic, index, place) in places::all(image) {
+        let key = PartitionKey {
+            topic: topic.id,
+            index,
+        };
+        if let Some(place) = place_after_start(image, key, place, node, directory) {
+            changes.push(Change::partition_changed(key, place));
         }
-        // A leader may have lost records that were not durable, and that its followers have. So
-        // what it writes from now on needs another epoch.
-        let is_leader = place.leader == node && !place.in_sync.is_empty();
-        let torn = || has_torn_tail.then(|| place.with_torn_tail(node)).flatten();
-        let led_anew = || torn().or_else(|| is_leader.then(|| place.led_by(node)));
-        // Other logs must not be judged by one that has lost synced records.
-        let is_awaited = || {
-            place.leader == node
-                && AwaitedLogs::of(image, PartitionKey { topic: id, index }).is_some()
-        };
-        let offline = || {
-            ((is_leader && place.replicas.len() > 1) || is_awaited())
-                .then(|| place.offline_without(node))
-        };
-        let without = || place.without_lost(node, image).or_else(offline);
-        let place = (!is_whole).then(without).flatten().or_else(led_anew)?;
-        Some(Change::PartitionChanged { id, index, place })
-    }));
+    }
     Ok(changes)
 }
 
-/// Refuses an address that clients would get for this node and for one that is in service.
+/// The place of a partition after `node` has started with `directory`. `None` if nothing changes.
+fn place_after_start(
+    image: &Image,
+    key: PartitionKey,
+    place: &PartitionPlace,
+    node: NodeId,
+    directory: DataDirectory,
+) -> Option<PartitionPlace> {
+    if planted::on("reuse-the-leader-epoch") && directory.is_whole {
+        return None;
+    }
+    let is_leader = place.leader == node && !place.in_sync.is_empty();
+    if !directory.is_whole {
+        if let Some(place) = place.without_lost(node, image) {
+            return Some(place);
+        }
+        // While a partition awaits logs, the others are compared with the log of its last leader.
+        // A log that has lost synced records must not be that reference.
+        let is_reference = place.leader == node && AwaitedLogs::of(image, key).is_some();
+        if (is_leader && place.replicas.len() > 1) || is_reference {
+            return Some(place.offline_without(node));
+        }
+    }
+    if directory.has_torn_tail
+        && let Some(place) = place.with_torn_tail(node)
+    {
+        return Some(place);
+    }
+    // A leader may have lost records that were not yet durable, but that its followers have. So
+    // what it writes from now on needs a new leader epoch.
+    is_leader.then(|| place.led_by(node))
+}
+
+/// Refuses `node` if another node in service advertises one of the same hosts and ports.
 pub(super) fn check_advertised<'a>(
     image: &Image,
     node: NodeId,
@@ -334,8 +364,8 @@ fn addresses(registration: &Registration) -> impl Iterator<Item = (&str, u16)> {
     })
 }
 
-/// Takes a node out of service, or back into it. Looks only at a `range` of the partitions, and
-/// changes the node itself with the last one.
+/// Fences or unfences a node. Only the partitions in `range` change. The node's own state changes
+/// with the range that includes the last partition.
 pub(super) fn set_fenced(
     image: &Image,
     node: NodeId,
@@ -349,17 +379,18 @@ pub(super) fn set_fenced(
         return Err(Refusal::new(ErrorCode::StaleBrokerEpoch, message));
     }
     let mut changes = Vec::new();
-    if image.serves(node) == is_fenced && range.end >= image.partition_count() {
+    let is_last_range = range.end >= image.partition_count();
+    let was_fenced = !image.serves(node);
+    if is_fenced != was_fenced && is_last_range {
         changes.push(Change::NodeFenced { node, is_fenced });
     }
     if is_fenced {
-        changes.extend(
-            places::within(image, range).filter_map(|(topic, index, place)| {
+        for (topic, index, place) in places::within(image, range) {
+            if let Some(place) = place.without(node, image) {
                 let id = topic.id;
-                let place = place.without(node, image)?;
-                Some(Change::PartitionChanged { id, index, place })
-            }),
-        );
+                changes.push(Change::PartitionChanged { id, index, place });
+            }
+        }
     }
     if changes.is_empty() {
         let message = format!("node {} is in this state already", node.0);
@@ -368,58 +399,24 @@ pub(super) fn set_fenced(
     Ok(changes)
 }
 
-/// Changes the ISRs of partitions that `leader` leads. Those that have changed otherwise
-/// meanwhile stay as they are. The others get a new partition epoch, even if no node can be added:
-/// only that tells the leader that it need not wait for such a node.
+/// Changes the ISRs of partitions that `leader` leads. Outdated requests are skipped.
+///
+/// Every other partition gets a new partition epoch, even if no requested node may join its ISR.
+/// Only the new epoch tells the leader that it need not wait for such a node any longer.
 pub(super) fn change_in_sync(
     image: &Image,
     leader: NodeId,
-    wanted: &[InSyncChange],
+    requests: &[InSyncChange],
 ) -> Result<Vec<Change>, Refusal> {
-    // Two changes of one partition would have the same partition epoch.
+    let mut changes = Vec::new();
     let mut seen = BTreeSet::new();
-    let changes: Vec<Change> = { wanted.iter() }
-        .filter(|wanted| seen.insert(wanted.key()))
-        .filter_map(|wanted| {
-            let place = image.topic_by_id(wanted.topic)?.partition(wanted.index)?;
-            let is_current = place.leader == leader
-                && place.leader_epoch == wanted.leader_epoch
-                && place.partition_epoch == wanted.partition_epoch;
-            let may_join = |(node, broker_epoch): (NodeId, u64)| {
-                let registration = image.registration(node);
-                let is_same = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
-                is_same
-                    && image.replica_serves(place, node)
-                    && place.lane_on(node).is_some()
-                    && image.damage(wanted.key(), node).is_none()
-            };
-            if let [successor] = *wanted.in_sync
-                && successor.0 != leader
-            {
-                let may_ask = is_current && place.in_sync.contains(&leader);
-                let place = if may_join(successor) {
-                    place.succeeded_by(successor.0, wanted.hands_over)
-                } else {
-                    place.touched()
-                };
-                let id = wanted.topic;
-                let index = wanted.index;
-                return may_ask.then(|| vec![Change::PartitionChanged { id, index, place }]);
-            }
-            let mut named = BTreeSet::new();
-            let may_be_in_sync = |one: &&(NodeId, u64)| {
-                (may_join(**one) || place.in_sync.contains(&one.0)) && named.insert(one.0)
-            };
-            let in_sync = wanted.in_sync.iter().filter(may_be_in_sync);
-            let in_sync: Vec<NodeId> = in_sync.map(|(node, _)| *node).collect();
-            let is_sound = in_sync.contains(&leader);
-            let key = (wanted.topic, wanted.index);
-            let place = place.with_in_sync(in_sync);
-            (is_current && is_sound)
-                .then(|| reassignments::with_in_sync(image, key, place, wanted.hands_over))
-        })
-        .flatten()
-        .collect();
+    for request in requests {
+        // Two changes of one partition would have the same partition epoch.
+        let is_first = seen.insert(request.key());
+        if is_first && let Some(decided) = change_one_isr(image, leader, request) {
+            changes.extend(decided);
+        }
+    }
     if changes.is_empty() {
         let message = "none of the partitions is as the leader knows it";
         return Err(Refusal::new(ErrorCode::InvalidUpdateVersion, message));
@@ -427,8 +424,55 @@ pub(super) fn change_in_sync(
     Ok(changes)
 }
 
-fn places(image: &Image) -> impl Iterator<Item = (TopicId, i32, &PartitionPlace)> {
-    places::all(image).map(|(topic, index, place)| (topic.id, index, place))
+/// Decides the request for one partition. `None` if the request is outdated or invalid.
+fn change_one_isr(image: &Image, leader: NodeId, request: &InSyncChange) -> Option<Vec<Change>> {
+    let key = request.key();
+    let place = image.place(key)?;
+    let is_current = place.leader == leader
+        && place.leader_epoch == request.leader_epoch
+        && place.partition_epoch == request.partition_epoch;
+    if !is_current {
+        return None;
+    }
+    let may_join = |node: NodeId, broker_epoch: u64| {
+        let registration = image.registration(node);
+        let is_same_start = registration.is_some_and(|now| now.broker_epoch == broker_epoch);
+        is_same_start
+            && image.replica_serves(place, node)
+            && place.lane_on(node).is_some()
+            && image.damage(key, node).is_none()
+    };
+    // An ISR of one other node asks for a succession.
+    if let [(successor, broker_epoch)] = *request.in_sync
+        && successor != leader
+    {
+        if !place.in_sync.contains(&leader) {
+            return None;
+        }
+        let place = if may_join(successor, broker_epoch) {
+            place.succeeded_by(successor, request.hands_over)
+        } else {
+            place.touched()
+        };
+        return Some(vec![Change::partition_changed(key, place)]);
+    }
+    let mut in_sync = Vec::new();
+    for &(node, broker_epoch) in &request.in_sync {
+        let may_be_in_sync = may_join(node, broker_epoch) || place.in_sync.contains(&node);
+        if may_be_in_sync && !in_sync.contains(&node) {
+            in_sync.push(node);
+        }
+    }
+    if !in_sync.contains(&leader) {
+        return None;
+    }
+    let place = place.with_in_sync(in_sync);
+    Some(reassignments::with_in_sync(
+        image,
+        key,
+        place,
+        request.hands_over,
+    ))
 }
 
 #[cfg(test)]

@@ -8,33 +8,33 @@ use streambus_proto::partition::PartitionKey;
 
 use super::node::{Member, NodeId};
 
-/// A length in four bytes.
+/// Appends a length, in four bytes.
 ///
 /// # Panics
-/// If it does not fit. No request is that large.
+/// If the length does not fit. No request is that large.
 pub fn put_length(out: &mut Vec<u8>, length: usize) {
     let length = u32::try_from(length).expect("a request that is larger never got here");
     out.extend_from_slice(&length.to_le_bytes());
 }
 
-/// A partition: the id of its topic, and its index.
+/// Appends a partition: the id of its topic, and its index.
 pub fn put_key(out: &mut Vec<u8>, key: PartitionKey) {
     out.extend_from_slice(&key.topic.0);
     out.extend_from_slice(&key.index.to_le_bytes());
 }
 
-/// Bytes with their length.
+/// Appends the length of `bytes`, and then `bytes`.
 pub fn put_bytes(out: &mut Vec<u8>, bytes: &[u8]) {
     put_length(out, bytes.len());
     out.extend_from_slice(bytes);
 }
 
-/// A text with its length.
+/// Appends the length of `text`, and then `text`.
 pub fn put_text(out: &mut Vec<u8>, text: &str) {
     put_bytes(out, text.as_bytes());
 }
 
-/// Whether there is a value, and the value.
+/// Appends one byte that says whether there is a value, and then the value.
 pub fn put_option<T>(out: &mut Vec<u8>, value: Option<T>, put: impl FnOnce(&mut Vec<u8>, T)) {
     out.push(u8::from(value.is_some()));
     if let Some(value) = value {
@@ -42,7 +42,7 @@ pub fn put_option<T>(out: &mut Vec<u8>, value: Option<T>, put: impl FnOnce(&mut 
     }
 }
 
-/// A list with its length in four bytes.
+/// Appends a list, with its length in four bytes.
 pub fn put_many<'a, T: 'a>(
     out: &mut Vec<u8>,
     items: impl ExactSizeIterator<Item = &'a T>,
@@ -54,10 +54,10 @@ pub fn put_many<'a, T: 'a>(
     }
 }
 
-/// A list with its length in one byte.
+/// Appends a list, with its length in one byte.
 ///
 /// # Panics
-/// If it has more than 255 items.
+/// If the list has more than 255 items.
 pub fn put_few<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)) {
     out.push(u8::try_from(items.len()).expect("replicas and listeners are far fewer than 256"));
     for item in items {
@@ -65,7 +65,7 @@ pub fn put_few<T>(out: &mut Vec<u8>, items: &[T], put: impl Fn(&mut Vec<u8>, &T)
     }
 }
 
-/// Members of a cluster.
+/// Appends a list of members of a cluster.
 pub fn put_members(out: &mut Vec<u8>, members: &[Member]) {
     put_few(out, members, |out, member| {
         out.extend_from_slice(&member.raft_id.to_le_bytes());
@@ -74,7 +74,7 @@ pub fn put_members(out: &mut Vec<u8>, members: &[Member]) {
     });
 }
 
-/// Texts by name.
+/// Appends the number of entries, and then each name and value.
 pub fn put_map(out: &mut Vec<u8>, map: &BTreeMap<String, String>) {
     put_length(out, map.len());
     for (name, value) in map {
@@ -207,7 +207,7 @@ impl<'a> Bytes<'a> {
         })
     }
 
-    /// The end of the bytes. `None` if some are left.
+    /// Checks that all bytes were read. `None` if some are left.
     pub fn end(&self) -> Option<()> {
         self.0.is_empty().then_some(())
     }

@@ -18,8 +18,8 @@ use super::reassignments::{Destination, Election};
 use super::versions::FIRST_VERSION;
 use super::view::NodeFile;
 
-/// A requested change of the metadata. Random values, such as the id of a new topic, are part of
-/// it.
+/// A requested change of the metadata. The sender draws any random value, such as the id of a new
+/// topic, and includes it in the command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Command {
     /// Create a topic.
@@ -68,7 +68,7 @@ pub enum Command {
         /// The changes.
         alteration: Alteration,
     },
-    /// Forget deleted topics whose data has left all lanes.
+    /// Forget deleted topics whose data all lanes have removed.
     ForgetTopics {
         /// The ids of the topics. Unknown ids are ignored.
         ids: Vec<TopicId>,
@@ -82,28 +82,28 @@ pub enum Command {
     RegisterNode {
         /// The node.
         node: NodeId,
-        /// Its data directory.
+        /// The state of the node's data directory.
         directory: DataDirectory,
-        /// What the node announces. The broker epoch is set here.
+        /// What the node announces. The controller fills in the broker epoch.
         registration: Registration,
     },
-    /// Take a node out of service, or back into it.
+    /// Fence or unfence a node.
     SetFenced {
         /// The node.
         node: NodeId,
-        /// Its broker epoch, as the sender knows it.
+        /// The node's broker epoch, as the sender knows it.
         broker_epoch: u64,
-        /// Whether it goes out of service.
+        /// `true` fences the node, and `false` unfences it.
         is_fenced: bool,
     },
-    /// Change the ISRs of partitions.
+    /// Change the ISRs of partitions, like Kafka's `AlterPartition`.
     ChangeInSync {
-        /// The node that leads them.
+        /// The node that leads the partitions.
         leader: NodeId,
-        /// The partitions, with their new sets.
+        /// The partitions, with their new ISRs.
         changes: Vec<InSyncChange>,
     },
-    /// Change nothing. Once this is answered, the node has all changes that were made before.
+    /// Change nothing. A node that has the answer also has every change that was made before.
     Barrier,
     /// Let the preferred replicas lead again.
     BalanceLeaders,
@@ -113,7 +113,7 @@ pub enum Command {
         id: TopicId,
         /// The partition's index.
         index: i32,
-        /// The places of its replicas afterwards. `None` cancels the reassignment.
+        /// The target of the reassignment. `None` cancels the running one.
         destinations: Option<Vec<Destination>>,
     },
     /// Add the replicas that topics lack, if the cluster has grown: the broker's own topics, and
@@ -132,14 +132,14 @@ pub enum Command {
     Join(JoinRequest),
     /// Give an observer a vote.
     Promote {
-        /// Its number in Raft.
+        /// The observer's id in Raft.
         raft_id: u64,
     },
-    /// Give a node a vote or take it away, because an operator says so.
+    /// Make a node a voter or an observer, at an operator's request.
     SetVote {
         /// The node.
         node: NodeId,
-        /// Whether it votes from now on.
+        /// Whether the node votes from now on.
         votes: bool,
     },
     /// Raise the version of the cluster.
@@ -157,8 +157,8 @@ pub enum Command {
 }
 
 impl Command {
-    /// Whether the command changes who stores the metadata log. The controller decides the next one
-    /// only after the last one is applied.
+    /// Whether the command changes the voters or observers. The controller decides such a command
+    /// only after the previous one is applied.
     pub fn changes_members(&self) -> bool {
         if let Command::Derived(command) = self {
             return command.changes_members();
@@ -183,22 +183,22 @@ impl Command {
 
 /// The rule of a command in [`crate::commands`].
 pub trait Decide {
-    /// Whether the command may be carried out twice. A node then sends it again if the answer is
-    /// late.
+    /// Whether it is harmless to carry out the command twice. If so, a node sends the command again
+    /// when the answer is late.
     const MAY_REPEAT: bool;
 
     /// See [`Command::changes_members`].
     const CHANGES_MEMBERS: bool = false;
 
     /// The changes that carry out the command. `file` has the settings of the node that received
-    /// it.
+    /// the command.
     ///
     /// # Errors
     /// The refusal to send to the client.
     fn decide(&self, image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal>;
 }
 
-/// Declares all that exists once for each command with a derived encoding.
+/// Generates `DerivedCommand`, its conversions and its dispatch from the list in `commands.rs`.
 macro_rules! commands {
     ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal;)*) => {
         $(
@@ -272,11 +272,11 @@ pub enum Layout {
 /// The place of one partition, chosen by a client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ManualPartition {
-    /// The nodes of the replicas. The first is the preferred leader. A repeated node stands for
-    /// another one.
+    /// The nodes of the replicas. The first is the preferred leader. If a client has named two
+    /// cores of one node, that node repeats, and the controller replaces the repetition by another.
     pub replicas: Vec<NodeId>,
-    /// The lanes of the first replicas, 255 at most. The others get the least loaded ones. The
-    /// first cluster version has room for one.
+    /// The lanes of the first `lanes.len()` replicas, 255 at most. The other replicas get the least
+    /// loaded lanes. The format of the first cluster version holds only one lane.
     pub lanes: Vec<u16>,
 }
 
@@ -297,7 +297,8 @@ pub struct Refusal {
     pub code: ErrorCode,
     /// What was refused and why, with the value, and what to do about it.
     pub message: String,
-    /// Whether it is about one tenant's limits or state. Messages between nodes leave this out.
+    /// Whether the refusal concerns only one tenant's limits or state. This flag is not sent
+    /// between nodes.
     pub is_of_tenant: bool,
 }
 
@@ -311,7 +312,8 @@ impl Refusal {
         }
     }
 
-    /// A policy violation that its tenant may read. Any other may count what all tenants have.
+    /// A policy violation whose message the tenant may read. The message of any other policy
+    /// violation may reveal counts over all tenants.
     pub(crate) fn of_tenant(message: String) -> Refusal {
         Refusal {
             is_of_tenant: true,

@@ -1,7 +1,7 @@
 //! The commands with a derived encoding. CONTRIBUTING.md has the steps to add one.
 //!
-//! A line has the command's number between nodes, and the first cluster version that sends it. A
-//! number is never used again.
+//! Each line has the command's number on the wire, and the first cluster version that may send the
+//! command. A number is never reused.
 
 mod drop_vote;
 mod move_to_disk;

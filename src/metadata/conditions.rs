@@ -1,5 +1,5 @@
-//! The controller's part of `append.conditions`. A condition holds only while no offset is given
-//! out twice, so the topic may have no setting that gives up acknowledged records.
+//! The controller's part of `append.conditions`. A conditional append is safe only if no offset is
+//! assigned twice. So the topic may have no setting that can lose acknowledged records.
 
 use streambus_planted as planted;
 use streambus_proto::conditions::APPEND_CONDITIONS;
@@ -12,8 +12,8 @@ use streambus_settings::topics::UNCLEAN_ELECTION;
 
 use crate::{FIFTH_VERSION, Image, Refusal};
 
-/// Checks the settings of a topic. One with conditions inherits no unclean elections: see
-/// [`crate::tables::SafeDefaults::resolve`].
+/// Checks that a topic with conditional appends may have them. An inherited unclean election needs
+/// no check: [`crate::tables::SafeDefaults::resolve`] turns it off for such a topic.
 pub(super) fn check(image: &Image, name: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     if planted::on("conditions-at-any-version") {
         return Ok(());

@@ -60,7 +60,7 @@ impl Image {
     /// Finds the topic `name` within the tenant of a group.
     ///
     /// # Errors
-    /// Why it takes no dead letters, and the remedy.
+    /// Why the topic takes no dead letters, and the remedy.
     pub fn dead_letter_target(
         &self,
         group: &str,

@@ -3,6 +3,7 @@
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::layers::ConfigMap;
 
 use super::image::{ConfigScope, PartitionPlace};
@@ -27,8 +28,8 @@ impl MetadataIndex {
 /// All changes of one command. They are absorbed together.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Delta {
-    /// The index of the image that it changes. This is the index before, unless a node has missed
-    /// some deltas and absorbs a snapshot.
+    /// The index of the image that the delta applies to. Usually this is `index - 1`. The distance
+    /// is larger if a node has missed some deltas and catches up by a snapshot.
     pub after: MetadataIndex,
     /// The position in the log.
     pub index: MetadataIndex,
@@ -36,8 +37,8 @@ pub struct Delta {
     pub changes: Vec<Change>,
 }
 
-/// One changed fact. It says what is true now, not what was requested, so later versions with other
-/// rules replay an old log to the same image.
+/// One changed fact. A change holds the result, not the request. So a later release with other
+/// rules replays an old log to the same image.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// A topic was created.
@@ -108,14 +109,14 @@ pub enum Change {
         /// The number of ids.
         count: u32,
     },
-    /// A node has started. It registers before it serves clients.
+    /// A node has started. A node registers before it serves clients.
     NodeRegistered {
         /// The node.
         node: NodeId,
         /// What the node announced.
         registration: Registration,
     },
-    /// A node went out of service, or came back. A registration alone changes nothing in this.
+    /// A node was fenced or unfenced. `NodeRegistered` alone does neither.
     NodeFenced {
         /// The node.
         node: NodeId,
@@ -132,13 +133,13 @@ pub enum Change {
         /// All observers.
         observers: Vec<Member>,
     },
-    /// A partition begins or ends to move to other nodes.
+    /// The reassignment of a partition has begun, changed or ended.
     ReassignmentSet {
         /// The topic's id.
         id: TopicId,
         /// The partition's index.
         index: i32,
-        /// Where it moves to. `None` if it stays where it is.
+        /// The reassignment from now on. `None` if it has ended.
         reassignment: Option<Reassignment>,
     },
     /// The nodes write the formats of another version from now on.
@@ -153,4 +154,15 @@ pub enum Change {
     },
     /// A record was put into its table, or removed. Every new kind of fact changes this way.
     Record(AnyEdit),
+}
+
+impl Change {
+    /// Gives the partition `key` a new place.
+    pub(crate) fn partition_changed(key: PartitionKey, place: PartitionPlace) -> Change {
+        Change::PartitionChanged {
+            id: key.topic,
+            index: key.index,
+            place,
+        }
+    }
 }

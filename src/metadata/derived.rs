@@ -1,10 +1,10 @@
 //! Encodings that are derived from a type, for the metadata log and for messages between nodes.
 //!
-//! A type derives `rkyv::Archive`, `rkyv::Serialize` and `rkyv::Deserialize`, and is [`Derived`]
-//! then. Bytes are checked before they are read. The journal or the frame around them has the
-//! checksum.
+//! A type that derives `rkyv::Archive`, `rkyv::Serialize` and `rkyv::Deserialize` is [`Derived`].
+//! Bytes are validated before they are read. They have no checksum of their own, because the
+//! journal or the frame around them has one.
 //!
-//! Any change of a type changes its bytes, also a new variant of an enum in it. So each type has a
+//! Any change of a type changes its bytes, even a new variant of an enum in it. So each type has a
 //! number of its own in a list ([`derived_enum`](crate::derived_enum)), and a changed type gets a
 //! new number after a release. Its [`Golden`] bytes show an accidental change.
 
@@ -28,13 +28,13 @@ use super::codec::{Bytes, put_bytes};
 use super::delta::MetadataIndex;
 use super::node::NodeId;
 
-/// A type that derives its encoding. It must not contain itself, `Rc`, `Arc` or a map: see
-/// [`AsPlain`] for maps.
+/// A type that derives its encoding. The type must not be recursive, and must not contain `Rc`,
+/// `Arc` or a map. See [`AsPlain`] for maps.
 pub trait Derived: Sized {
     /// The bytes of the value.
     fn to_archive(&self) -> Vec<u8>;
 
-    /// The value that fills these bytes. `None` if they are not one.
+    /// Decodes a value from exactly these bytes. `None` if they are invalid.
     fn from_archive(bytes: &[u8]) -> Option<Self>;
 }
 
@@ -68,7 +68,7 @@ pub trait Numbered: Sized {
     /// The bytes of the value, without its number.
     fn body(&self) -> Vec<u8>;
 
-    /// The value with this number and body. `None` if they are not one.
+    /// Decodes the value with this number and body. `None` if either is invalid.
     fn from_body(number: u16, body: &[u8]) -> Option<Self>;
 
     /// Appends the number, the length and the body to `out`.
@@ -77,7 +77,7 @@ pub trait Numbered: Sized {
         put_bytes(out, &self.body());
     }
 
-    /// Decodes a value. `None` if the bytes are not one.
+    /// Decodes a value. `None` if the bytes are invalid.
     fn take(bytes: &mut Bytes<'_>) -> Option<Self> {
         Self::from_body(bytes.u16()?, bytes.bytes()?)
     }
@@ -85,7 +85,7 @@ pub trait Numbered: Sized {
 
 /// A value and the bytes that it has in every release. Implement this only for tests.
 pub trait Golden {
-    /// Begin with `b""`. The test that fails then prints the bytes.
+    /// The bytes of the sample. For a new type, write `b""`: the failing test prints the bytes.
     const BYTES: &'static [u8];
 
     /// A value in which no field is empty or zero.
@@ -117,7 +117,7 @@ pub fn golden_line(value: &dyn Debug, bytes: &[u8]) -> String {
 /// Checks that the encoders still write each line of a file, except its comments.
 ///
 /// # Panics
-/// If they do not, or the file has no line. The message has what they write.
+/// If a line is missing, or the file has no line. The message has what the encoders write.
 #[track_caller]
 pub fn assert_golden_lines(written: impl IntoIterator<Item = String>, file: &str) {
     let written: Vec<String> = written.into_iter().collect();
@@ -219,15 +219,15 @@ macro_rules! derived_enum {
     };
 }
 
-/// A type that is encoded as another one, which is [`Derived`].
+/// A type that is converted to another type for encoding. That other type is [`Derived`].
 pub trait Plain {
     /// The type that is encoded.
     type Form: Archive;
 
-    /// The value as that type.
+    /// Converts the value to the encoded type.
     fn to_form(&self) -> Self::Form;
 
-    /// The value again.
+    /// Converts the encoded type back.
     fn from_form(form: Self::Form) -> Self;
 }
 
@@ -240,7 +240,8 @@ impl<T: Plain> ArchiveWith<T> for AsPlain {
     type Archived = <T::Form as Archive>::Archived;
     type Resolver = (T::Form, <T::Form as Archive>::Resolver);
 
-    fn resolve_with(_: &T, (form, resolver): Self::Resolver, out: Place<Self::Archived>) {
+    fn resolve_with(_: &T, resolver: Self::Resolver, out: Place<Self::Archived>) {
+        let (form, resolver) = resolver;
         form.resolve(resolver, out);
     }
 }
@@ -331,7 +332,8 @@ impl Plain for PartitionKey {
         (self.topic.0, self.index)
     }
 
-    fn from_form((topic, index): Self::Form) -> PartitionKey {
+    fn from_form(form: Self::Form) -> PartitionKey {
+        let (topic, index) = form;
         let topic = TopicId(topic);
         PartitionKey { topic, index }
     }

@@ -9,8 +9,7 @@ use streambus_settings::layers::ConfigMap;
 
 impl Image {
     /// The delta that turns this image into `newer`, which must be a later image of the same
-    /// cluster.
-    /// It skips the indexes between them.
+    /// cluster. The delta skips the indexes between the two images.
     pub fn difference(&self, newer: &Image) -> Delta {
         let mut changes = Vec::new();
         if self.version() != newer.version() {
@@ -79,7 +78,7 @@ impl Image {
                     registration: registration.clone(),
                 });
             }
-            // A node that is not registered yet is in service once it is.
+            // `NodeRegistered` leaves a new node unfenced.
             let served = self.registration(node).is_none() || self.serves(node);
             if served != newer.serves(node) {
                 changes.push(Change::NodeFenced {

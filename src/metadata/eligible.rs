@@ -1,16 +1,21 @@
 //! Decides which replicas outside of an ISR may lead its partition (KIP-966).
 //!
 //! While fewer replicas are in sync than `min.insync.replicas` asks for, nothing is committed. So a
-//! replica that leaves the set at that time has all committed records. It may lead if no replica in
-//! the set is in service.
+//! replica that leaves the ISR at that time has all committed records. That replica may lead if no
+//! replica of the ISR is in service. For example, with `min.insync.replicas=2`:
 //!
-//! Only values in the metadata count here: the topic's own, the one for the whole cluster, or the
-//! topic's safe default. Nodes may have different ones in their files. A leader may ask for more
-//! replicas, but never for fewer: see [`crate::NodeView::topic_settings`].
+//! 1. The ISR is A, B and C. C leaves and is not eligible, because A and B commit without it.
+//! 2. B leaves and is eligible, because A alone commits nothing.
+//! 3. A is fenced. B may lead, and no committed record is lost.
+//!
+//! Only a minimum in the metadata counts here: the topic's own, the cluster's, or the topic's safe
+//! default. The configuration files of nodes may have other values. A leader may require more
+//! replicas, but never fewer: see [`crate::NodeView::topic_settings`].
 
 use std::collections::BTreeSet;
 
 use streambus_proto::ids::TopicId;
+use streambus_proto::partition::PartitionKey;
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::quorum::COMMIT_QUORUM;
 pub(super) use streambus_settings::topics::IN_SYNC_MIN;
@@ -21,11 +26,13 @@ use super::majority::is_asked_for_internal;
 use super::places;
 use super::versions::SECOND_VERSION;
 
-/// Removes replicas from the eligible ones of changed partitions if records may be committed
-/// without them from now on.
+/// Clears the eligible replicas wherever records may be committed without them after `changes`.
+///
+/// That concerns a changed partition with enough in-sync replicas, and each partition of a topic
+/// whose `min.insync.replicas` or commit quorum changes.
 pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
-    let mut touched = BTreeSet::new();
-    let mut other_minimum = Vec::new();
+    let mut changed_partitions = BTreeSet::new();
+    let mut reconfigured_topics = Vec::new();
     for change in &changes {
         if let Change::TopicConfigsSet { id, configs } = change
             && let Some(topic) = image.topic_by_id(*id)
@@ -34,41 +41,48 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
             let is_other_minimum =
                 defaults.in_sync_min(configs, shared_minimum(image)) != minimum(image, topic);
             if is_other_minimum || configs.get(COMMIT_QUORUM) != topic.configs.get(COMMIT_QUORUM) {
-                other_minimum.push(topic);
+                reconfigured_topics.push(topic);
             }
         }
     }
     for change in &mut changes {
         match change {
             Change::PartitionChanged { id, index, place } => {
-                if are_optional(place) && !waits(image, (*id, *index), place) {
+                let key = PartitionKey {
+                    topic: *id,
+                    index: *index,
+                };
+                if are_optional(place) && !waits(image, key, place) {
                     place.eligible_leaders.clear();
                 }
-                touched.insert((*id, *index));
+                changed_partitions.insert((*id, *index));
             }
             Change::BrokerConfigsSet {
                 scope: ConfigScope::Cluster,
                 configs,
             } => {
                 let before = image.broker_configs(ConfigScope::Cluster);
-                let values = [cluster_minimum(image), value_in(configs)];
+                let old_minimum = cluster_minimum(image);
+                let new_minimum = value_in(configs);
                 let is_other_minimum = |topic: &Topic| {
                     let defaults = image.safe_defaults(topic.id);
-                    let [old, new] = values.map(|it| defaults.in_sync_min(&topic.configs, it));
-                    old != new
+                    defaults.in_sync_min(&topic.configs, old_minimum)
+                        != defaults.in_sync_min(&topic.configs, new_minimum)
                 };
                 let is_other_quorum =
                     is_asked_for_internal(configs) != before.is_some_and(is_asked_for_internal);
-                other_minimum.extend(image.topics().filter(|topic| {
+                reconfigured_topics.extend(image.topics().filter(|topic| {
                     is_other_minimum(topic) || (is_other_quorum && topic.is_internal())
                 }));
             }
             _ => {}
         }
     }
-    let places = { other_minimum.into_iter() }.flat_map(|topic| places::of(topic));
+    let places = reconfigured_topics
+        .into_iter()
+        .flat_map(|topic| places::of(topic));
     for (topic, index, place) in places {
-        if are_optional(place) && !touched.contains(&(topic.id, index)) {
+        if are_optional(place) && !changed_partitions.contains(&(topic.id, index)) {
             changes.push(Change::PartitionChanged {
                 id: topic.id,
                 index,
@@ -83,24 +97,24 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     changes
 }
 
-/// Whether there are eligible replicas that the controller may forget. With slack, an election may
-/// need them, so only the leader ends their membership.
+/// Whether the place has eligible replicas that the controller may clear. With slack, an election
+/// may need those replicas, so only the leader removes them.
 fn are_optional(place: &PartitionPlace) -> bool {
     !place.eligible_leaders.is_empty() && place.slack.is_none()
 }
 
 /// Whether nothing can be committed in the partition until more replicas are in sync.
-pub(super) fn waits(image: &Image, (id, index): (TopicId, i32), place: &PartitionPlace) -> bool {
-    let Some(topic) = image.topic_by_id(id) else {
+pub(super) fn waits(image: &Image, key: PartitionKey, place: &PartitionPlace) -> bool {
+    let Some(topic) = image.topic_by_id(key.topic) else {
         return false;
     };
-    let least = minimum(image, topic).min(image.settled_replicas(id, index));
-    let least = least.max(image.majority(topic, index).unwrap_or(0));
+    let least = minimum(image, topic).min(image.settled_replicas(key.topic, key.index));
+    let least = least.max(image.majority(topic, key.index).unwrap_or(0));
     // The number of replicas bounds the minimum, and the end of a reassignment may lower it.
     place.in_sync.len() < least.min(place.replicas.len())
 }
 
-/// The `min.insync.replicas` that every leader of the topic asks for, at least.
+/// The lowest `min.insync.replicas` that any leader of the topic enforces.
 pub(super) fn minimum(image: &Image, topic: &Topic) -> usize {
     let defaults = image.safe_defaults(topic.id);
     defaults.in_sync_min(&topic.configs, shared_minimum(image))

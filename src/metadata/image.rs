@@ -33,7 +33,7 @@ pub enum ConfigScope {
 pub struct Replica {
     /// The node that holds the replica.
     pub node: NodeId,
-    /// The lane on this node. It changes only by a [`crate::tables::CoreMove`].
+    /// The lane on this node. Only a [`crate::tables::CoreMove`] changes the lane.
     pub lane: u16,
 }
 
@@ -48,12 +48,13 @@ pub struct PartitionPlace {
     pub leader_epoch: LeaderEpoch,
     /// Increases with each change of this struct.
     pub partition_epoch: i32,
-    /// The nodes whose replicas have all committed records. Empty if the last one has lost some.
-    /// The controller prefers the front when it chooses a leader by itself.
+    /// The ISR: the nodes whose replicas have all committed records. Empty if the last such replica
+    /// has lost records. In an automatic election, the controller prefers the front of the list.
     pub in_sync: Vec<NodeId>,
     /// Nodes outside of the ISR whose replicas still have all committed records (KIP-966).
     pub eligible_leaders: Vec<NodeId>,
-    /// With this, some replicas of the two lists may lack committed records.
+    /// Set while the leader commits on a majority. Then some replicas in `in_sync` and
+    /// `eligible_leaders` may lack committed records.
     pub slack: Option<PlacedSlack>,
 }
 
@@ -74,8 +75,8 @@ impl PartitionPlace {
         }
     }
 
-    /// Whether the replica on `node` is known to have all committed records. With slack, it only
-    /// counts in elections.
+    /// Whether the replica on `node` is in the ISR or eligible to lead. Such a replica has all
+    /// committed records. With slack it may lack some, but it still counts in elections.
     pub fn is_complete_on(&self, node: NodeId) -> bool {
         self.in_sync.contains(&node) || self.eligible_leaders.contains(&node)
     }
@@ -85,20 +86,20 @@ impl PartitionPlace {
         self.lane_on(self.leader).expect("the leader has a replica")
     }
 
-    /// Whether this can replace `before`: epochs never go back. After a snapshot, a replica may be
-    /// on another lane, because it has left its node and come back.
+    /// Whether this place can replace `before`: epochs never go back. Lanes are not compared. In
+    /// the deltas that a snapshot skips, a replica may have left its node and come back.
     fn follows(&self, before: &PartitionPlace) -> bool {
         self.leader_epoch >= before.leader_epoch && self.partition_epoch > before.partition_epoch
     }
 
     /// Whether each node has at most one replica, and the leader has one.
     fn is_sound(&self) -> bool {
-        let mut replicas = self.replicas.iter().enumerate();
-        let is_first = |(at, replica): (usize, &Replica)| {
-            let mut earlier = self.replicas.iter().take(at);
-            earlier.all(|other| other.node != replica.node)
+        let repeats_a_node = |position: usize| {
+            let node = self.replicas[position].node;
+            let earlier = &self.replicas[..position];
+            earlier.iter().any(|other| other.node == node)
         };
-        replicas.all(is_first) && self.lane_on(self.leader).is_some()
+        !(0..self.replicas.len()).any(repeats_a_node) && self.lane_on(self.leader).is_some()
     }
 
     /// The lane of the replica on `node`, or `None` if the node has no replica.
@@ -122,19 +123,19 @@ pub struct Topic {
     pub partitions: Vec<PartitionPlace>,
     /// The settings of this topic.
     pub configs: ConfigMap,
-    /// A hash of the racks of each partition's replicas; 0 if no node of them has a rack. It is
-    /// derived from the rest of the image.
+    /// A hash of the racks of each partition's replicas, or 0 if none of their nodes has a rack.
+    /// The hash is not stored: each image computes it.
     pub racks_hash: u64,
 }
 
 impl Topic {
-    /// The id of its tenant. `None` for the default tenant.
+    /// The id of the topic's tenant. `None` for the default tenant.
     #[inline]
     pub fn tenant(&self) -> Option<&str> {
         Some(&self.name[..self.prefix_bytes.checked_sub(1)?])
     }
 
-    /// The name that its tenant knows.
+    /// The name without the tenant's prefix, as the tenant's clients see it.
     pub fn own_name(&self) -> &str {
         &self.name[self.prefix_bytes..]
     }
@@ -165,10 +166,10 @@ impl Topic {
 pub struct Image {
     index: MetadataIndex,
     nodes: BTreeMap<NodeId, Node>,
-    /// The only reference to each topic in an image, so a topic can be changed without a replica.
+    /// The image holds no other `Rc` to a topic, so a change usually needs no copy of the topic.
     topics: BTreeMap<TopicId, Rc<Topic>>,
     names: BTreeMap<Rc<str>, TopicId>,
-    /// The topics with `.` or `_` in their names, by their unified names. See
+    /// The names that contain `.` or `_`, by the form in which they would collide in metrics. See
     /// [`topic_name::unified`].
     unified: BTreeMap<String, Rc<str>>,
     /// Deleted topics whose data may still be in a lane.
@@ -181,6 +182,7 @@ pub struct Image {
     reassignments: BTreeMap<(TopicId, i32), Reassignment>,
     voters: Vec<Member>,
     observers: Vec<Member>,
+    /// The finalized cluster version, if any.
     finalized: Option<u8>,
     /// See [`Image::racks_have_changed`].
     racks_have_changed: bool,
@@ -191,7 +193,7 @@ struct Node {
     registration: Registration,
     /// The number of partitions on each lane.
     lane_partitions: Vec<usize>,
-    /// The number of those whose first replica is there.
+    /// For each lane, the number of partitions whose first replica (the preferred leader) is there.
     lane_first_replicas: Vec<usize>,
     is_fenced: bool,
 }
@@ -207,7 +209,7 @@ impl Image {
         self.finalized.unwrap_or(FIRST_VERSION)
     }
 
-    /// Whether a partition has a leader that serves it.
+    /// Whether a partition is online: it has a leader that can serve it.
     pub fn is_led(&self, place: &PartitionPlace) -> bool {
         self.replica_serves(place, place.leader)
             && !place.in_sync.is_empty()
@@ -235,10 +237,10 @@ impl Image {
     }
 
     fn named(&self, id: TopicId) -> &Rc<Topic> {
-        self.topics.get(&id).expect("each name is a topic's")
+        self.topics.get(&id).expect("the topic exists")
     }
 
-    /// The topics whose names are not before `first`, by name.
+    /// The topics whose names sort at or after `first`, in that order.
     pub fn topics_from<'a>(&'a self, first: &str) -> impl Iterator<Item = &'a Rc<Topic>> + use<'a> {
         use std::ops::Bound::{Included, Unbounded};
         self.names
@@ -246,7 +248,7 @@ impl Image {
             .map(|(_, id)| self.named(*id))
     }
 
-    /// The topics whose names are after `name`, by name.
+    /// The topics whose names sort after `name`, in that order.
     pub fn topics_behind<'a>(
         &'a self,
         name: &str,
@@ -257,7 +259,8 @@ impl Image {
             .map(|(_, id)| self.named(*id))
     }
 
-    /// Another topic that has the same name in metrics.
+    /// Another topic whose name differs from `name` only in `.` and `_`. Both would have the same
+    /// name in metrics.
     pub fn colliding_topic(&self, name: &str) -> Option<&str> {
         let other = self.unified.get(&topic_name::unified(name))?;
         (**other != *name).then_some(other)
@@ -295,29 +298,30 @@ impl Image {
         self.registration(node)?.rack.as_deref()
     }
 
-    /// Whether the delta that was just absorbed may have changed the racks of an older partition.
+    /// Whether the last absorbed delta may have changed the racks of a partition that existed
+    /// before that delta.
     pub fn racks_have_changed(&self) -> bool {
         self.racks_have_changed
     }
 
-    /// Whether a node is registered and in service.
+    /// Whether a node is in service: registered and not fenced.
     pub fn serves(&self, node: NodeId) -> bool {
         self.nodes.get(&node).is_some_and(|node| !node.is_fenced)
     }
 
-    /// The partitions that move to other nodes.
+    /// The running reassignments, each with its topic and partition index.
     pub fn reassignments(&self) -> impl ExactSizeIterator<Item = (TopicId, i32, &Reassignment)> {
         let reassignments = self.reassignments.iter();
         reassignments.map(|((id, index), reassignment)| (*id, *index, reassignment))
     }
 
-    /// Where a partition moves to. `None` if it stays where it is.
+    /// The running reassignment of a partition, if any.
     pub fn reassignment(&self, id: TopicId, index: i32) -> Option<&Reassignment> {
         self.reassignments.get(&(id, index))
     }
 
-    /// The number of replicas that a partition has, without those that a reassignment adds. The
-    /// setting `min.insync.replicas` never asks for more.
+    /// The number of replicas of a partition, not counting those that a running reassignment adds.
+    /// The effective `min.insync.replicas` is at most this number.
     pub fn settled_replicas(&self, id: TopicId, index: i32) -> usize {
         let place = self
             .topics
@@ -351,14 +355,14 @@ impl Image {
         node.map_or(&[], |node| &node.lane_partitions)
     }
 
-    /// The same for the partitions whose first replica, the preferred leader, is on the lane.
+    /// For each lane of a node, the number of partitions whose preferred leader is there.
     pub(super) fn lane_first_replicas(&self, node: NodeId) -> &[usize] {
         let node = self.nodes.get(&node);
         node.map_or(&[], |node| &node.lane_first_replicas)
     }
 
-    /// A checksum of the content. Images with the same index have the same checksum. This takes as
-    /// long as writing a snapshot.
+    /// A checksum of the content. Images with the same index have the same checksum. Computing it
+    /// takes as long as writing a snapshot.
     pub fn hash(&self) -> u32 {
         let mut hasher = crc32fast::Hasher::new();
         snapshot::pieces(self).for_each(|piece| hasher.update(&piece));
@@ -429,17 +433,24 @@ impl Image {
     /// # Errors
     /// [`RecordError::Misfit`].
     pub fn leads_to(&self, newer: &Image) -> Result<(), RecordError> {
-        // The first piece of a large registration has the inverted incarnation.
-        let start = |one: &Registration| (one.broker_epoch, one.incarnation.min(!one.incarnation));
-        // A start that only this image has is no sign: a recovery of the quorum may have lost it.
-        let is_unknown = |(node, theirs): (NodeId, &Registration)| {
-            let is_other = |own: &Registration| {
-                own.broker_epoch <= theirs.broker_epoch && start(own) != start(theirs)
-            };
-            theirs.broker_epoch <= self.index.0 && self.registration(node).is_none_or(is_other)
+        // Identifies one start of a node. The first piece of a large registration carries the
+        // inverted incarnation, so both forms must compare equal.
+        let start_id = |registration: &Registration| {
+            let incarnation = registration.incarnation;
+            (registration.broker_epoch, incarnation.min(!incarnation))
         };
-        if newer.nodes().any(is_unknown) {
-            return Err(RecordError::Misfit("the nodes have had other starts"));
+        for (node, theirs) in newer.nodes() {
+            // A broker epoch is the index of the registration's delta. So this image must know
+            // every start up to its own index.
+            let must_be_known = theirs.broker_epoch <= self.index.0;
+            // A later start that only this image knows proves nothing: a recovery of the quorum
+            // may have lost that start.
+            let is_known = self.registration(node).is_some_and(|own| {
+                own.broker_epoch > theirs.broker_epoch || start_id(own) == start_id(theirs)
+            });
+            if must_be_known && !is_known {
+                return Err(RecordError::Misfit("the nodes have had other starts"));
+            }
         }
         let mut image = self.clone();
         for change in &self.difference(newer).changes {
@@ -526,6 +537,7 @@ impl Image {
         }
     }
 
+    /// Whether the place is well-formed, and the lane of each replica exists.
     fn has_room_for(&self, place: &PartitionPlace) -> bool {
         let has_lane = |replica: &Replica| {
             usize::from(replica.lane) < self.lane_partitions(replica.node).len()
@@ -608,25 +620,28 @@ impl Image {
         if changes_rack {
             self.toggle_racks(node);
         }
-        let known = self.nodes.entry(node).or_default();
+        let entry = self.nodes.entry(node).or_default();
         let lanes = usize::from(registration.lanes);
-        known.lane_partitions.resize(lanes, 0);
-        known.lane_first_replicas.resize(lanes, 0);
-        known.registration = registration.clone();
+        entry.lane_partitions.resize(lanes, 0);
+        entry.lane_first_replicas.resize(lanes, 0);
+        entry.registration = registration.clone();
         if changes_rack {
             self.toggle_racks(node);
             self.racks_have_changed = true;
         }
     }
 
-    /// Takes the partitions of a node out of the hashes of racks, or puts them back.
+    /// Toggles (XOR) the partitions with a replica on `node` in the `racks_hash` of their topics.
+    /// One call before the node changes its rack removes their old hashes, and one call afterwards
+    /// adds the new ones.
     fn toggle_racks(&mut self, node: NodeId) {
         for id in self.topics.keys().copied().collect::<Vec<_>>() {
-            let places = (0..).zip(&self.named(id).partitions);
-            let own = places.filter(|(_, place)| place.lane_on(node).is_some());
-            let hash = own.fold(0, |all, (index, place)| {
-                all ^ racks::hash(self, index, [place])
-            });
+            let mut hash = 0;
+            for (index, place) in (0..).zip(&self.named(id).partitions) {
+                if place.lane_on(node).is_some() {
+                    hash ^= racks::hash(self, index, [place]);
+                }
+            }
             if hash != 0 {
                 self.changed(id).racks_hash ^= hash;
             }
@@ -638,7 +653,8 @@ impl Image {
         let changed = changed.expect("only a partition that exists is changed");
         let before = std::mem::replace(changed, place.clone());
         if before.replicas != place.replicas {
-            let [old, new] = [&before, place].map(|one| racks::hash(self, index, [one]));
+            let old = racks::hash(self, index, [&before]);
+            let new = racks::hash(self, index, [place]);
             self.changed(id).racks_hash ^= old ^ new;
             self.racks_have_changed |= old != new;
         }
@@ -691,14 +707,14 @@ impl Image {
         self.partition_count += added.len();
     }
 
-    /// A topic, to be changed. It is copied only if a request or another image refers to it right
-    /// now.
+    /// A topic, for a change. The topic is copied only if a request or another image still refers
+    /// to it.
     fn changed(&mut self, id: TopicId) -> &mut Topic {
         let topic = self.topics.get_mut(&id);
         Rc::make_mut(topic.expect("only a topic that exists is changed"))
     }
 
-    /// Updates the number of partitions on each lane.
+    /// Applies `change` to the partition count of each lane with a replica of `partitions`.
     fn count(&mut self, partitions: &[PartitionPlace], change: impl Fn(usize) -> usize) {
         let replicas = partitions.iter();
         for (rank, replica) in replicas.flat_map(|place| place.replicas.iter().enumerate()) {

@@ -1,9 +1,18 @@
 //! The metadata of the cluster: its topics, nodes and settings, and where partitions are placed.
 //!
-//! A [`Command`] requests a change. [`apply`] checks it against an [`Image`] and returns a
+//! A [`Command`] requests a change. [`apply`] checks the command against an [`Image`] and returns a
 //! [`Delta`] or a [`Refusal`]. The controller writes the delta to the metadata log. Then every core
-//! absorbs it into its own image. A start replays the log in the same way. Nothing here uses a
-//! clock or random numbers: a command brings the id of a new topic with it.
+//! absorbs (applies) the delta into its own image. A starting node replays the log in the same way.
+//! Nothing here uses a clock or random numbers: even the id of a new topic comes with its command.
+//!
+//! | Here | In Kafka |
+//! |---|---|
+//! | [`Image`] | `MetadataImage` |
+//! | [`Change`], [`Delta`] | a metadata record; the records of one atomic batch |
+//! | [`PartitionPlace`], or just "place" | `PartitionRegistration`: replicas, leader, ISR, epochs |
+//! | a node that serves, or is in service | a registered broker that is not fenced |
+//! | a complete replica | a replica in the ISR or among the eligible leader replicas (KIP-966) |
+//! | a lane | a part of a log directory, with a write-ahead log that one core drives |
 
 #![forbid(unsafe_code)]
 

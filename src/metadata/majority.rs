@@ -23,17 +23,18 @@ use crate::{
 #[cfg(test)]
 mod tests;
 
-/// How many of the replicas in the ISR and the eligible ones may lack a committed record.
+/// The slack that the controller has committed: how many of the in-sync and eligible replicas may
+/// lack a committed record.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct PlacedSlack {
-    /// Never 0.
+    /// The number of such replicas. Never 0.
     pub replicas: u8,
-    /// The epoch of the leader that has set it.
+    /// The epoch of the leader that has set the slack.
     pub leader_epoch: LeaderEpoch,
 }
 
 impl PartitionPlace {
-    /// The replicas that count in an election.
+    /// The replicas that count in an election: the ISR and the eligible replicas.
     pub fn members(&self) -> impl Iterator<Item = NodeId> {
         self.in_sync.iter().chain(&self.eligible_leaders).copied()
     }
@@ -43,7 +44,8 @@ impl PartitionPlace {
         self.slack.map_or(0, |slack| slack.replicas.into())
     }
 
-    /// Whether the leader must still compare logs, or has not yet renewed the slack.
+    /// Whether the slack was set by an earlier leader. The present leader must then compare logs
+    /// with the members, and set the slack again.
     pub fn is_electing(&self) -> bool {
         self.slack
             .is_some_and(|slack| slack.leader_epoch != self.leader_epoch)
@@ -59,14 +61,15 @@ impl Image {
         })
     }
 
-    /// The majority of a partition's replicas, if it commits on one.
+    /// The number of replicas that form a majority. `None` unless the partition commits on one.
     pub fn majority(&self, topic: &Topic, index: i32) -> Option<usize> {
         let replicas = || self.settled_replicas(topic.id, index);
         let replicas = self.asks_for_majority(topic).then(replicas)?;
         (replicas >= REPLICAS_MIN).then_some(replicas / 2 + 1)
     }
 
-    /// Whether the leader reaches too few members to find all committed records.
+    /// Whether a new leader reaches too few members to find all committed records. With a slack of
+    /// 1, for example, any one member may lack a record, so the leader needs the logs of two.
     pub fn lacks_members(&self, place: &PartitionPlace) -> bool {
         let is_reached = |node: &NodeId| {
             self.replica_serves(place, *node) && !self.is_link_broken(place.leader, *node)
@@ -74,7 +77,7 @@ impl Image {
         place.is_electing() && place.members().filter(is_reached).count() <= place.slack()
     }
 
-    /// The fewest sound replicas in service that have each committed record.
+    /// A lower bound on the number of undamaged replicas in service that have any committed record.
     pub fn holders(&self, key: PartitionKey, place: &PartitionPlace) -> usize {
         let holds =
             |node: &NodeId| self.replica_serves(place, *node) && self.damage(key, *node).is_none();
@@ -93,6 +96,7 @@ impl Image {
     }
 }
 
+/// Whether the cluster's settings ask for majority commits in internal topics.
 pub(crate) fn is_asked_for_internal(cluster: &ConfigMap) -> bool {
     asks_for_majority(cluster, INTERNAL_COMMIT_QUORUM) == Some(true)
 }
@@ -142,7 +146,7 @@ pub(crate) fn check_brokers(
 pub struct SetSlack {
     /// The leader.
     pub leader: NodeId,
-    /// One for each partition. Those that have changed meanwhile stay as they are.
+    /// One change for each partition. Outdated changes are skipped.
     pub changes: Vec<SlackChange>,
 }
 
@@ -152,10 +156,10 @@ pub struct SlackChange {
     /// The partition.
     #[rkyv(with = AsPlain)]
     pub key: PartitionKey,
-    /// The epoch in which the node leads it.
+    /// The leader epoch in which the node leads the partition.
     #[rkyv(with = AsPlain)]
     pub leader_epoch: LeaderEpoch,
-    /// The epoch of the place that the leader knows.
+    /// The partition epoch that the leader knows.
     pub partition_epoch: i32,
     /// The new slack.
     pub replicas: u8,
@@ -168,19 +172,17 @@ impl Decide for SetSlack {
         let change = |wanted: &SlackChange| {
             let place = image.place(wanted.key)?;
             let replicas = wanted.replicas;
-            let is_sound = place.leader == self.leader
+            let is_valid = place.leader == self.leader
                 && place.leader_epoch == wanted.leader_epoch
                 && place.partition_epoch == wanted.partition_epoch
                 && usize::from(replicas) < place.in_sync.len();
-            let id = wanted.key.topic;
-            let index = wanted.key.index;
             let mut place = place.touched();
             place.eligible_leaders.clear();
             place.slack = (replicas > 0).then_some(PlacedSlack {
                 replicas,
                 leader_epoch: place.leader_epoch,
             });
-            is_sound.then_some(Change::PartitionChanged { id, index, place })
+            is_valid.then(|| Change::partition_changed(wanted.key, place))
         };
         let mut seen = BTreeSet::new();
         let changes = self.changes.iter().filter(|one| seen.insert(one.key));

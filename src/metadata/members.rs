@@ -19,27 +19,31 @@ use super::node::{Member, NodeId};
 use super::places;
 use super::view::NodeFile;
 
-/// The highest number of a node. Kafka's broker ids are derived from it.
+/// The highest node id. Kafka's broker ids are derived from node ids.
 const NODE_ID_MAX: u16 = 999;
-/// The most members. A list of them has its length in one byte.
+/// The maximum number of members. An encoded list of members has its length in one byte.
 const MEMBERS_MAX: usize = 200;
 
 /// A request of a node to join the cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JoinRequest {
-    /// The number that the node's settings ask for. `None` takes a free one.
+    /// The id that the node's settings ask for. With `None`, the controller assigns one.
     pub node: Option<NodeId>,
-    /// The number of its data directory in Raft.
+    /// See [`Member::raft_id`].
     pub raft_id: u64,
     /// Where other nodes connect to, as ADDRESS:PORT.
     pub address: String,
-    /// The host and the first port that each of its listeners advertises.
+    /// The host and the first port that each of the node's listeners advertises.
     pub advertised: Vec<(String, u16)>,
 }
 
-/// Adds a node as an observer. If it replaces a node that has lost its data directory, that one
-/// leaves the cluster, and its replicas are no longer in sync. A member only gets the address of
-/// the request: it asks again because the first answer was lost, or its address has changed.
+/// Adds a node as an observer.
+///
+/// If the node replaces a member that has lost its data directory, that member leaves the cluster,
+/// and its replicas leave their ISRs.
+///
+/// If the node is a member already, only its address is updated. A member asks again when the
+/// first answer was lost, or when its address has changed.
 pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, Refusal> {
     let JoinRequest {
         node,
@@ -49,16 +53,10 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
     } = joining;
     let mut voters = image.voters().to_vec();
     let mut observers = image.observers().to_vec();
-    let lists = |voters, observers| {
-        vec![
-            Change::VotersSet { voters },
-            Change::ObserversSet { observers },
-        ]
-    };
     let mut members = voters.iter_mut().chain(&mut observers);
     if let Some(member) = members.find(|member| member.raft_id == *raft_id) {
         member.address.clone_from(address);
-        return Ok(lists(voters, observers));
+        return Ok(set_members(voters, observers));
     }
     super::admission::check_join(image)?;
     let node = number(image, *node, address)?;
@@ -72,7 +70,7 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         ));
     }
     if image.serves(node) {
-        // The controller may not have noticed yet that the other one has ended.
+        // The controller may not have noticed yet that the previous node with this id has stopped.
         return Err(Refusal::new(
             ErrorCode::DuplicateBrokerRegistration,
             format!(
@@ -94,18 +92,27 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         node,
         address: address.clone(),
     });
-    changes.extend(lists(voters, observers));
+    changes.extend(set_members(voters, observers));
     Ok(changes)
 }
 
-/// The number of a node that joins at this address.
+/// The changes that replace both lists of members.
+fn set_members(voters: Vec<Member>, observers: Vec<Member>) -> Vec<Change> {
+    vec![
+        Change::VotersSet { voters },
+        Change::ObserversSet { observers },
+    ]
+}
+
+/// The id for a node that joins at `address`. `wanted` is the id in the node's settings.
 fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
-    // A stopped member keeps its address, also if another one has moved there.
-    let there = image.members().filter(|member| member.address == address);
-    let neighbour =
-        there.max_by_key(|member| (Some(member.node) == wanted, !image.serves(member.node)));
-    match (wanted, neighbour) {
+    // A stopped member keeps its address, even if another member has moved there. So several may
+    // match: prefer the member with the wanted id, and then a stopped one.
+    let at_address = image.members().filter(|member| member.address == address);
+    let occupant =
+        at_address.max_by_key(|member| (Some(member.node) == wanted, !image.serves(member.node)));
+    match (wanted, occupant) {
         (Some(node), Some(other)) if other.node != node => refused(format!(
             "{address} is the address of node {}, and this node has node.id={}; correct cluster.address or node.id",
             other.node.0, node.0
@@ -114,7 +121,7 @@ fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId
             "node.id={node} is above {NODE_ID_MAX}; choose a lower one"
         )),
         (Some(node), _) => Ok(node),
-        // It is the same machine with another disk.
+        // The same machine returns with another disk.
         (None, Some(before)) => Ok(before.node),
         (None, None) => free_number(image),
     }
@@ -131,19 +138,21 @@ fn free_number(image: &Image) -> Result<NodeId, Refusal> {
     })
 }
 
-/// Takes a node out of all ISRs, because its data directory is gone. Refused if it had the
-/// only replica with all committed records: an empty one must not take its place.
+/// Takes a node out of all ISRs, because its data directory is gone. Refused if the node had the
+/// only complete replica of a partition: an empty log must not take that replica's place.
 fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
-    let without = |place: &PartitionPlace| {
+    let without_node = |place: &PartitionPlace| {
         if place.in_sync.is_empty() && place.leader == node {
             return (place.replicas.len() > 1).then(|| place.offline_without(node));
         }
         place.without_lost(node, image)
     };
-    let is_last = |(_, _, place): &&places::Place<'_>| {
-        place.in_sync == [node] && without(place).is_none_or(|place| place.in_sync == [node])
+    let is_only_copy = |place: &PartitionPlace| {
+        place.in_sync == [node] && without_node(place).is_none_or(|after| after.in_sync == [node])
     };
-    let last: Vec<places::Place<'_>> = places::all(image).filter(|place| is_last(&place)).collect();
+    let last: Vec<_> = places::all(image)
+        .filter(|(_, _, place)| is_only_copy(place))
+        .collect();
     if let Some((topic, index, _)) = last.first() {
         return Err(Refusal::new(
             ErrorCode::InvalidRegistration,
@@ -157,7 +166,7 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
     }
     let changed = places::all(image).filter_map(|(topic, index, place)| {
         let id = topic.id;
-        let place = without(place)?;
+        let place = without_node(place)?;
         Some(Change::PartitionChanged { id, index, place })
     });
     Ok(changed.collect())
@@ -167,35 +176,34 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
 pub(super) fn promote(image: &Image, raft_id: u64) -> Result<Vec<Change>, Refusal> {
     let mut voters = image.voters().to_vec();
     let mut observers = image.observers().to_vec();
-    let at = observers
+    let position = observers
         .iter()
         .position(|member| member.raft_id == raft_id);
-    let Some(at) = at else {
+    let Some(position) = position else {
         let message = "there is no such observer";
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     };
-    voters.push(observers.remove(at));
+    voters.push(observers.remove(position));
     voters.sort_by_key(|member| member.node);
-    Ok(vec![
-        Change::VotersSet { voters },
-        Change::ObserversSet { observers },
-    ])
+    Ok(set_members(voters, observers))
 }
 
-/// Gives a node a vote, or takes it away until an operator gives it back.
+/// Makes a node a voter or an observer. A node that becomes an observer here is marked, so that the
+/// controller does not promote it again on its own.
 pub(super) fn set_vote(
     image: &Image,
     node: NodeId,
-    is_wanted: bool,
+    should_vote: bool,
 ) -> Result<Vec<Change>, Refusal> {
     let refused = |code, what| Err(Refusal::new(code, format!("node {} {what}", node.0)));
     let mut voters = image.voters().to_vec();
     let mut observers = image.observers().to_vec();
-    let seat = voters.iter().position(|member| member.node == node);
+    let voter_position = voters.iter().position(|member| member.node == node);
     let observer = observers.iter().find(|member| member.node == node);
+    let running_observer = observer.filter(|_| image.serves(node));
     let scope = ConfigScope::Node(node);
     let mut configs = image.broker_configs(scope).cloned().unwrap_or_default();
-    let mut changes = match (is_wanted, seat, observer.filter(|_| image.serves(node))) {
+    let mut changes = match (should_vote, voter_position, running_observer) {
         (true, Some(_), _) => return refused(ErrorCode::DuplicateVoter, "is a voter already"),
         (true, None, None) => {
             return refused(
@@ -208,21 +216,19 @@ pub(super) fn set_vote(
             configs.remove(NO_VOTE);
             promote(image, observer.raft_id)?
         }
-        (false, Some(at), _) => {
-            observers.push(voters.remove(at));
+        (false, Some(position), _) => {
+            observers.push(voters.remove(position));
             check_majority(image, &voters, node)?;
             configs.insert(NO_VOTE.to_owned(), "true".to_owned());
-            vec![
-                Change::VotersSet { voters },
-                Change::ObserversSet { observers },
-            ]
+            set_members(voters, observers)
         }
     };
     changes.push(Change::BrokerConfigsSet { scope, configs });
     Ok(changes)
 }
 
-/// Checks that most of the voters run that remain without `node`.
+/// Checks that a majority of `voters` is in service. They are the voters that remain without
+/// `node`.
 fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), Refusal> {
     let running = voters
         .iter()
@@ -239,7 +245,7 @@ fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), 
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
-/// Removes a node whose disks the cluster can spare.
+/// As [`remove`], but refuses a node with a former replica that may be the last copy of records.
 pub(super) fn release(
     image: &Image,
     node: NodeId,
@@ -250,16 +256,18 @@ pub(super) fn release(
         return Ok(changes);
     }
     let layers = file.layers(image);
-    let needed = image.last_copies_on(node, |topic| Rc::new(image.resolve_topic(&layers, topic)));
-    let first = needed.first();
-    let Some((key, topic)) = first.and_then(|key| Some(key).zip(image.topic_by_id(key.topic)))
-    else {
+    let last_copies =
+        image.last_copies_on(node, |topic| Rc::new(image.resolve_topic(&layers, topic)));
+    let Some(key) = last_copies.first() else {
+        return Ok(changes);
+    };
+    let Some(topic) = image.topic_by_id(key.topic) else {
         return Ok(changes);
     };
     let message = format!(
         "node {0} keeps former replicas that may be last copies: {1}, such as {2}-{3}; bring the other replicas of these partitions back in sync; if the node is gone for good, `streambus cluster remove {0} --force` gives its records up",
         node.0,
-        needed.len(),
+        last_copies.len(),
         topic.name,
         key.index
     );
@@ -269,7 +277,7 @@ pub(super) fn release(
 /// Removes a node that is gone for good, and gives up its former replicas.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AbandonNode {
-    /// The node. It must have stopped, and hold no replicas.
+    /// The node, which must have stopped and must hold no replicas.
     pub node: NodeId,
 }
 
@@ -309,25 +317,26 @@ fn remove(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> {
     voters.retain(|member| member.node != node);
     observers.retain(|member| member.node != node);
     check_majority(image, &voters, node)?;
-    let mut changes = vec![
-        Change::VotersSet { voters },
-        Change::ObserversSet { observers },
-    ];
+    let mut changes = set_members(voters, observers);
     let scope = ConfigScope::Node(node);
-    changes.extend(image.broker_configs(scope).map(|_| {
+    if image.broker_configs(scope).is_some() {
         let configs = std::collections::BTreeMap::new();
-        Change::BrokerConfigsSet { scope, configs }
-    }));
+        changes.push(Change::BrokerConfigsSet { scope, configs });
+    }
     if image.registration(node).is_some() {
         changes.push(Change::NodeRemoved { node });
     }
     Ok(changes)
 }
 
-/// The next step that gives the vote of a dead node to an observer. The observer gets its vote
-/// first. An even number of voters survives no more failures than one voter less.
+/// The next command that moves the vote of the dead `node` to an observer, if there is one to send.
+///
+/// 1. With three voters, an observer is promoted first. Now there are four.
+/// 2. Four voters survive no more failures than three, so the dead node's vote is dropped.
 pub fn replace_voter(image: &Image, node: NodeId) -> Option<crate::Command> {
-    image.voters().iter().find(|voter| voter.node == node)?;
+    if !image.voters().iter().any(|voter| voter.node == node) {
+        return None;
+    }
     if image.voters().len().is_multiple_of(2) {
         return Some(crate::commands::DropVote { node }.into());
     }
@@ -335,27 +344,31 @@ pub fn replace_voter(image: &Image, node: NodeId) -> Option<crate::Command> {
     Some(crate::Command::Promote { raft_id })
 }
 
-/// The next step that moves a vote out of a rack whose loss would stop the cluster. The
-/// `controller` keeps its own.
+/// The next command that moves a vote out of a rack with at least half of the votes. The loss of
+/// such a rack would stop the cluster. The steps are those of [`replace_voter`], and the
+/// `controller` keeps its own vote.
 pub fn spread_votes(image: &Image, controller: NodeId) -> Option<crate::Command> {
     let voters = image.voters();
-    let in_rack = |node| votes_in_rack(image, node, None);
+    let rack_votes = |node| votes_in_rack(image, node, None);
     let nodes = || voters.iter().map(|voter| voter.node);
     let node = nodes()
         .filter(|node| *node != controller)
-        .max_by_key(|node| in_rack(*node))?;
-    let most = in_rack(node);
-    if most < 2 || 2 * most < voters.len() || !nodes().all(|node| is_fit(image, node)) {
+        .max_by_key(|node| rack_votes(*node))?;
+    let most_votes = rack_votes(node);
+    let is_crowded = most_votes >= 2 && 2 * most_votes >= voters.len();
+    if !is_crowded || !nodes().all(|node| is_fit(image, node)) {
         return None;
     }
     if voters.len().is_multiple_of(2) {
-        let is_alone = nodes().filter(|other| in_rack(*other) == most).count() == most;
-        return (is_alone && most < voters.len())
-            .then(|| crate::commands::DropVote { node }.into());
+        // Dropping a vote helps only if no second rack has as many votes, and other racks vote too.
+        let in_fullest_racks = nodes().filter(|other| rack_votes(*other) == most_votes);
+        let helps = in_fullest_racks.count() == most_votes && most_votes < voters.len();
+        return helps.then(|| crate::commands::DropVote { node }.into());
     }
-    let best = best_observer(image, None).filter(|it| in_rack(it.node) + 1 < most);
-    best.map(|it| crate::Command::Promote {
-        raft_id: it.raft_id,
+    let observer = best_observer(image, None)?;
+    let helps = rack_votes(observer.node) + 1 < most_votes;
+    helps.then_some(crate::Command::Promote {
+        raft_id: observer.raft_id,
     })
 }
 
@@ -363,14 +376,15 @@ fn is_fit(image: &Image, node: NodeId) -> bool {
     image.voter_availability(node) == crate::NodeAvailability::Full
 }
 
-/// The observer that may vote, and whose rack has the fewest votes without that of `dead`.
+/// Of the observers that may vote, the one whose rack has the fewest votes. The vote of `dead` is
+/// not counted.
 fn best_observer(image: &Image, dead: Option<NodeId>) -> Option<&Member> {
     let observers = image.observers().iter();
     let ready = observers.filter(|it| !image.is_set(it.node, NO_VOTE) && is_fit(image, it.node));
     ready.min_by_key(|it| votes_in_rack(image, it.node, dead))
 }
 
-/// The voters in the rack of a node. A node without a rack shares none.
+/// The number of voters in the rack of `node`, not counting `without`. 0 if the node has no rack.
 fn votes_in_rack(image: &Image, node: NodeId, without: Option<NodeId>) -> usize {
     let voters = image.voters().iter();
     let rack = image.rack(node);
@@ -378,11 +392,11 @@ fn votes_in_rack(image: &Image, node: NodeId, without: Option<NodeId>) -> usize 
     others.filter(|it| image.rack(it.node) == rack).count()
 }
 
-/// The Raft number of the observer that should get a vote next. `is_current` tells whether a node
-/// has the whole log.
+/// The Raft id of the observer that should get a vote next. `is_current` tells whether a member has
+/// the whole metadata log.
 ///
-/// An even number of voters survives no more failures than one voter less. So an odd number grows
-/// only if two observers are ready.
+/// An even number of voters survives no more failures than one voter less. So an odd number of
+/// voters grows only if two observers are ready.
 pub fn next_voter(
     image: &Image,
     voters_max: usize,
@@ -394,9 +408,12 @@ pub fn next_voter(
     let ready = ready.filter(|member| !image.is_set(member.node, NO_VOTE));
     let ready = ready.filter(|member| image.serves(member.node) && is_current(member));
     let ready: Vec<&Member> = ready.collect();
-    let grows = voters + missing <= voters_max && ready.len() >= missing;
-    let best = ready.iter().filter(|_| grows);
-    let best = best.min_by_key(|member| votes_in_rack(image, member.node, None));
+    if voters + missing > voters_max || ready.len() < missing {
+        return None;
+    }
+    let best = ready
+        .iter()
+        .min_by_key(|member| votes_in_rack(image, member.node, None));
     best.map(|member| member.raft_id)
 }
 

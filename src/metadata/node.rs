@@ -4,8 +4,8 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use super::versions::Versions;
 
-/// The id of a node, from the setting `node.id`. It differs from a broker id, because a node can
-/// show each of its cores as a broker.
+/// The id of a node, from the setting `node.id`. This is not a broker id, because a node can show
+/// each of its cores as a broker.
 #[derive(
     Copy, Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Archive, Serialize, Deserialize,
 )]
@@ -16,17 +16,17 @@ pub struct NodeId(pub u16);
 pub struct Registration {
     /// The number of cores.
     pub cores: u16,
-    /// The number of lanes. It never decreases.
+    /// The number of lanes, which never decreases.
     pub lanes: u16,
     /// The addresses of the node.
     pub listeners: Vec<Endpoint>,
-    /// The rack of the node. Copies of a partition are spread over racks.
+    /// The rack of the node. The replicas of a partition are spread over racks.
     pub rack: Option<String>,
-    /// The index of the delta with this registration. It increases with every start.
+    /// The index of the delta with this registration. So the epoch increases with every start.
     pub broker_epoch: u64,
-    /// A random number of this start.
+    /// A random number that the node drew at this start.
     pub incarnation: u64,
-    /// The versions of a cluster that its release knows.
+    /// The cluster versions that the node's release supports.
     pub versions: Versions,
 }
 
@@ -46,12 +46,12 @@ pub struct Endpoint {
     pub core_ports: Vec<u16>,
 }
 
-/// A node that stores the metadata log. A voter decides with others what is committed; an observer
-/// only receives it.
+/// A node that stores the metadata log. Voters decide together what is committed. An observer only
+/// receives the log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Member {
-    /// Its number in Raft. It is drawn with the data directory, so a node that loses its disk gets
-    /// another one. It has forgotten its votes, and must not vote again under the old number.
+    /// The member's id in Raft, drawn when its data directory is created. A node that loses its
+    /// disk has forgotten its votes and must not vote under the old id, so it gets a new one.
     pub raft_id: u64,
     /// The node.
     pub node: NodeId,

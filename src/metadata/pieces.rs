@@ -1,8 +1,9 @@
 //! Splits a large delta into several entries of the metadata log.
 //!
-//! A node that fails or starts changes all its partitions, and no limit may refuse that. If the
-//! controller fails, only the first pieces may be committed. Each change of a partition is safe
-//! alone. The change of the node is in the last piece, so the command is repeated without it.
+//! A node that fails or starts changes all its partitions, and no size limit may refuse that. If
+//! the controller fails, only the first pieces may get committed. That is safe, because each change
+//! of a partition is safe alone. The change of the node is in the last piece. So if that piece is
+//! lost, the command is still due and is sent again.
 //!
 //! A record that follows the change of a partition stays in the piece of that change. Other records
 //! are in the last piece.
@@ -11,8 +12,8 @@ use super::delta::{Change, Delta};
 use super::tables::MirrorTopic;
 
 impl Delta {
-    /// Consecutive deltas with the same effect. Each has about `bytes_max` bytes of changes of
-    /// partitions. A delta that changes topics or reassignments stays whole.
+    /// Splits the delta into consecutive deltas with the same effect. Each has about `bytes_max`
+    /// bytes of partition changes. A delta that changes topics or reassignments stays whole.
     pub fn into_pieces(self, bytes_max: usize) -> Vec<Delta> {
         let mut bytes = Vec::new();
         let mut size = |change: &Change| {
@@ -25,17 +26,22 @@ impl Delta {
         if fits.is_some() || !self.changes.iter().all(may_be_split) {
             return vec![self];
         }
-        let mut follows_partition = false;
-        let is_of_partition = |change: &Change| {
+        let mut of_partitions = Vec::new();
+        let mut of_nodes = Vec::new();
+        let mut is_of_partition = false;
+        for change in self.changes {
+            // A record goes with the last change before it that is not a record.
             if !matches!(change, Change::Record(_)) {
-                follows_partition = matches!(change, Change::PartitionChanged { .. });
+                is_of_partition = matches!(change, Change::PartitionChanged { .. });
             }
-            follows_partition
-        };
-        let (of_partitions, of_nodes): (Vec<_>, Vec<_>) =
-            self.changes.into_iter().partition(is_of_partition);
+            if is_of_partition {
+                of_partitions.push(change);
+            } else {
+                of_nodes.push(change);
+            }
+        }
         let mut pieces = Vec::new();
-        let mut piece = earlier_start(&of_nodes);
+        let mut piece = early_registration(&of_nodes);
         let mut used = 0;
         for change in of_partitions {
             if used >= bytes_max && !matches!(change, Change::Record(_)) {
@@ -47,17 +53,18 @@ impl Delta {
         }
         piece.extend(of_nodes);
         pieces.push(piece);
-        let mut index = self.after;
-        let numbered = |changes| {
-            let after = index;
-            index = index.next();
-            Delta {
+        let mut deltas = Vec::with_capacity(pieces.len());
+        let mut after = self.after;
+        for changes in pieces {
+            let index = after.next();
+            deltas.push(Delta {
                 after,
                 index,
                 changes,
-            }
-        };
-        pieces.into_iter().map(numbered).collect()
+            });
+            after = index;
+        }
+        deltas
     }
 }
 
@@ -78,9 +85,11 @@ fn may_be_split(change: &Change) -> bool {
     )
 }
 
-/// Followers must know the cores of a node before its new leader epochs. So a registration also
-/// goes first, as that of another start. The node waits for its own.
-fn earlier_start(of_nodes: &[Change]) -> Vec<Change> {
+/// A copy of the delta's registration for the first piece, if the delta has one.
+///
+/// Followers must know the cores of a node before they see its new leader epochs. The copy has the
+/// inverted incarnation, so the node does not take it for its own, and waits for the last piece.
+fn early_registration(of_nodes: &[Change]) -> Vec<Change> {
     let Some(Change::NodeRegistered {
         node,
         mut registration,

@@ -1,12 +1,12 @@
-//! Chooses the places of new partitions: one node after the other, and on each node one lane after
-//! the other. It starts with the least loaded ones.
+//! Chooses the places of new partitions: round-robin over the nodes, and on each node round-robin
+//! over its lanes. Each round-robin starts at the least loaded node or lane.
 //!
 //! Always choosing the least loaded lane would put many partitions of a new topic on one lane if
 //! older topics are spread unevenly. But the load of one topic should be spread over all nodes and
 //! cores.
 //!
-//! First replicas lead, and second replicas take over when a node fails. So the replicas of each
-//! rank are spread by themselves.
+//! A replica's rank is its position in the partition's list. Replicas of rank 0 lead, and those of
+//! rank 1 take over when a node fails. So the replicas of each rank are spread separately.
 
 use std::collections::BTreeMap;
 
@@ -14,43 +14,47 @@ use super::NodeAvailability;
 use super::image::{Image, Replica};
 use super::node::NodeId;
 
-/// From this many lanes on, followers get the lane number of their leader. A core then copies from
-/// one core of each other node. Otherwise the connections grow with the square of the cores.
+/// On nodes with at least this many lanes, followers get the lane number of their leader. A core
+/// then fetches from one core of each other node. Otherwise the number of connections would grow
+/// with the square of the number of cores.
 const ALIGNED_LANES_MIN: usize = 8;
 
-/// The lane that a client has named by its core, or one of that core with a better disk.
+/// The lane for a replica that a client has assigned to the lane `named`. Another lane of the same
+/// core is chosen if that lane has a better disk.
 pub(super) fn lane_of_core(image: &Image, node: NodeId, named: u16) -> u16 {
     let cores = image.registration(node).map_or(1, |it| it.cores.max(1));
     let lanes = (0_u16..).take(image.lane_partitions(node).len());
-    let own = lanes.filter(|lane| lane % cores == named % cores);
-    let best = own.min_by_key(|lane| (image.lane_fitness(node, *lane), *lane != named));
+    let of_same_core = lanes.filter(|lane| lane % cores == named % cores);
+    let best = of_same_core.min_by_key(|lane| (image.lane_fitness(node, *lane), *lane != named));
     best.unwrap_or(named)
 }
 
 /// Chooses places for the partitions of one command.
 pub(super) struct Placement<'a> {
     image: &'a Image,
-    /// The nodes in service and their racks. Neighbours are in different racks if possible.
+    /// The nodes in service with the best availability, and their racks. Neighbours are in
+    /// different racks if possible.
     ring: Vec<(NodeId, Option<&'a str>)>,
-    /// The nodes with worse availability. They get replicas only if there are not enough others.
-    absent: Vec<NodeId>,
+    /// The nodes with worse availability. They get replicas only if the ring has too few nodes.
+    fallback_nodes: Vec<NodeId>,
     /// The position in the ring where the next partition starts.
     next: usize,
-    /// The partitions that this command has placed.
+    /// The number of partitions that this command has placed.
     placed: usize,
     lanes: BTreeMap<NodeId, Turn<'a>>,
 }
 
-/// Chooses one lane of a node after the other.
+/// Chooses lanes of one node, round-robin. Each list is indexed by lane.
 struct Turn<'a> {
-    /// The replicas that each lane had before, and the first replicas among them.
+    /// The number of replicas before this command.
     replicas: &'a [usize],
+    /// The number of replicas of rank 0 before this command.
     first_replicas: &'a [usize],
     /// How fit each lane's disk is.
     fitness: Vec<NodeAvailability>,
-    /// The replicas that each lane got from this command.
+    /// The number of replicas that this command has added.
     given: Vec<usize>,
-    /// The same for each rank.
+    /// `given`, split by rank. The outer index is the rank.
     given_by_rank: Vec<Vec<usize>>,
 }
 
@@ -65,14 +69,14 @@ impl<'a> Turn<'a> {
         }
     }
 
-    /// The lane for a replica with this place in the list of its partition.
+    /// Chooses the lane for a replica of this rank, and counts the replica there.
     fn take(&mut self, rank: usize) -> u16 {
         let lanes = self.replicas.len();
         if self.given_by_rank.len() <= rank {
             self.given_by_rank.resize(rank + 1, vec![0; lanes]);
         }
         let of_rank = &mut self.given_by_rank[rank];
-        // The first one of equally loaded lanes, so that the result depends on the image only.
+        // Of equally loaded lanes the first one wins, so the result depends on the image only.
         let lane = (0..lanes).min_by_key(|&lane| {
             let leader_count = (rank == 0).then(|| self.first_replicas[lane]);
             (
@@ -95,7 +99,7 @@ impl Placement<'_> {
     pub(super) fn new(image: &Image) -> Placement<'_> {
         let mut racks: BTreeMap<Option<&str>, Vec<NodeId>> = BTreeMap::new();
         let mut lanes = BTreeMap::new();
-        let mut absent = Vec::new();
+        let mut fallback_nodes = Vec::new();
         let best = image
             .nodes()
             .map(|(node, _)| image.node_fitness(node))
@@ -111,10 +115,10 @@ impl Placement<'_> {
                 let rack = registration.rack.as_deref();
                 racks.entry(rack).or_default().push(node);
             } else {
-                absent.push(node);
+                fallback_nodes.push(node);
             }
         }
-        absent.sort_by_key(|node| image.node_fitness(*node));
+        fallback_nodes.sort_by_key(|node| image.node_fitness(*node));
         // The first node of each rack, then the second of each, and so on.
         let mut ring: Vec<(usize, Option<&str>, NodeId)> = Vec::new();
         for (rack, nodes) in racks {
@@ -126,20 +130,19 @@ impl Placement<'_> {
             .into_iter()
             .map(|(_, rack, node)| (node, rack))
             .collect();
-        let load = |(node, _): &(NodeId, _)| {
-            let counts = [
-                image.lane_first_replicas(*node),
-                image.lane_partitions(*node),
-            ];
-            counts.map(|lanes| lanes.iter().sum::<usize>())
+        // Preferred leaders count first, and all replicas break a tie.
+        let load = |node: NodeId| {
+            let first_replicas: usize = image.lane_first_replicas(node).iter().sum();
+            let replicas: usize = image.lane_partitions(node).iter().sum();
+            (first_replicas, replicas)
         };
-        let next = (0..ring.len()).min_by_key(|&at| load(&ring[at]));
+        let next = (0..ring.len()).min_by_key(|&position| load(ring[position].0));
         Placement {
             image,
             next: next.unwrap_or(0),
             placed: 0,
             ring,
-            absent,
+            fallback_nodes,
             lanes,
         }
     }
@@ -149,7 +152,7 @@ impl Placement<'_> {
         if self.ring.is_empty() {
             0
         } else {
-            self.ring.len() + self.absent.len()
+            self.ring.len() + self.fallback_nodes.len()
         }
     }
 
@@ -162,7 +165,8 @@ impl Placement<'_> {
         self.more_replicas(&[], replication_factor)
     }
 
-    /// As [`Placement::replicas`], for a partition that has some of its replicas already.
+    /// As [`Placement::replicas`], for a partition that has the `present` replicas already. Returns
+    /// `count` replicas, beginning with the present ones.
     pub(super) fn more_replicas(&mut self, present: &[Replica], count: usize) -> Vec<Replica> {
         assert!(
             count <= self.nodes(),
@@ -170,14 +174,17 @@ impl Placement<'_> {
             self.nodes()
         );
         let nodes = self.ring.len();
-        // Each round of the ring has other followers, so that all nodes can take over.
+        // Each round of the ring gives a leader other followers, so that all nodes share the load
+        // when it fails. With nodes A, B, C and two replicas:
+        // 1. The first round places AB, BC, CA.
+        // 2. The second round places AC, BA, CB.
         let shift = if present.is_empty() && count < nodes {
             self.placed / nodes
         } else {
             0
         };
         self.placed += 1;
-        let from_here = || {
+        let candidates = || {
             let followers = (1..nodes).map(|step| 1 + (step - 1 + shift) % (nodes - 1));
             [0].into_iter()
                 .chain(followers)
@@ -185,13 +192,14 @@ impl Placement<'_> {
         };
         let with_rack = |replica: &Replica| (replica.node, self.image.rack(replica.node));
         let mut chosen: Vec<(NodeId, Option<&str>)> = present.iter().map(with_rack).collect();
-        for (node, rack) in from_here() {
+        // First one node of each unused rack, then all remaining nodes.
+        for (node, rack) in candidates() {
             if chosen.iter().all(|(_, other)| *other != rack) {
                 chosen.push((node, rack));
             }
         }
-        let absent = self.absent.iter().map(|node| (*node, None));
-        for (node, rack) in from_here().chain(absent) {
+        let fallbacks = self.fallback_nodes.iter().map(|node| (*node, None));
+        for (node, rack) in candidates().chain(fallbacks) {
             if chosen.iter().all(|(other, _)| *other != node) {
                 chosen.push((node, rack));
             }
@@ -213,18 +221,20 @@ impl Placement<'_> {
         replicas
     }
 
-    /// The lane of the first replica, if both nodes are large and alike.
+    /// Gives a replica on `node` the lane number of the `first` replica. `None` unless both nodes
+    /// have the same large number of lanes, and that lane of `node` is fully available.
     fn aligned_lane(&mut self, node: NodeId, first: Replica) -> Option<u16> {
         let lanes = self.image.lane_partitions(first.node).len();
         let turn = self.lanes.get_mut(&node)?;
         let is_fit = turn.fitness.get(usize::from(first.lane)) == Some(&NodeAvailability::Full);
-        (lanes >= ALIGNED_LANES_MIN && turn.given.len() == lanes && is_fit).then(|| {
-            turn.given[usize::from(first.lane)] += 1;
-            first.lane
-        })
+        if lanes < ALIGNED_LANES_MIN || turn.given.len() != lanes || !is_fit {
+            return None;
+        }
+        turn.given[usize::from(first.lane)] += 1;
+        Some(first.lane)
     }
 
-    /// The next lane of a node, for a replica with this place in the list of its partition.
+    /// The next lane of a node, for a replica of this rank.
     ///
     /// # Panics
     /// If the node is not registered.

@@ -12,17 +12,19 @@ pub(super) fn all(image: &Image) -> impl Iterator<Item = Place<'_>> {
     image.topics().flat_map(|topic| of(topic))
 }
 
-/// A range of [`all`] places that leaves none out.
+/// The range for [`within`] that covers all partitions.
 pub(super) const ALL: Range<usize> = 0..usize::MAX;
 
-/// A range of [`all`] places.
+/// The partitions whose positions in the order of [`all`] are in `range`.
 pub(super) fn within(image: &Image, range: Range<usize>) -> impl Iterator<Item = Place<'_>> {
-    let firsts = image.topics().scan(0, |next, topic| {
-        let first = std::mem::replace(next, *next + topic.partitions.len());
+    // Each topic, with the position of its first partition.
+    let topics = image.topics().scan(0, |next_position, topic| {
+        let first = *next_position;
+        *next_position += topic.partitions.len();
         Some((first, topic))
     });
-    let begun = firsts.take_while(move |(first, _)| *first < range.end);
-    begun.flat_map(move |(first, topic)| {
+    let topics = topics.take_while(move |(first, _)| *first < range.end);
+    topics.flat_map(move |(first, topic)| {
         let places = (0_i32..).zip(&topic.partitions).take(range.end - first);
         let places = places.skip(range.start.saturating_sub(first));
         places.map(move |(index, place)| (&**topic, index, place))

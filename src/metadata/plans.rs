@@ -1,7 +1,7 @@
-//! Places that a client chose from the listed brokers, and the nodes that they stand for.
+//! Manual replica assignments: the brokers that a client chose, and the nodes that they stand for.
 //!
-//! A tool that takes each core for a broker may name two cores of one node. The second of them
-//! stands for another node.
+//! A client that sees each core as a broker may name two cores of one node. Two replicas never
+//! share a node, so the controller replaces the second core by another node.
 
 use std::collections::BTreeMap;
 
@@ -32,11 +32,11 @@ pub(super) fn check(image: &Image, destinations: &[Destination]) -> Result<(), R
     if destinations.is_empty() {
         return wrong("an empty replica list".to_owned());
     }
-    let mut named: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut times_named: BTreeMap<NodeId, usize> = BTreeMap::new();
     for Destination { node, lanes } in destinations {
         let number = node.0;
         let brokers = brokers_of(image, *node);
-        let times = named.entry(*node).or_default();
+        let times = times_named.entry(*node).or_default();
         *times += 1;
         if brokers == 0 {
             return wrong(format!("node {number}, but no such node is registered"));
@@ -44,22 +44,25 @@ pub(super) fn check(image: &Image, destinations: &[Destination]) -> Result<(), R
         if *times > brokers {
             return wrong(format!("a broker of node {number} more than once"));
         }
-        let known = image.lane_partitions(*node).len();
-        if let Some(lane) = lanes.iter().find(|lane| usize::from(**lane) >= known) {
+        let lane_count = image.lane_partitions(*node).len();
+        if let Some(lane) = lanes.iter().find(|lane| usize::from(**lane) >= lane_count) {
             return wrong(format!("node {number}, which has no lane {lane}"));
         }
     }
     Ok(())
 }
 
-/// The places with another node for each repeated one, or without it if no node is left. A node
-/// among `present` comes first, so that the same plan has the same result again.
+/// Replaces each repeated node of `asked` by another node, or drops it if no node is left.
+///
+/// A node of the `present` replicas is the first choice, so that the same plan has the same result
+/// when a client submits it again.
 pub(super) fn on_distinct_nodes(
     image: &Image,
     placement: &mut Placement<'_>,
     asked: &[Destination],
     present: &[Replica],
 ) -> Vec<Destination> {
+    // First the distinct nodes of `asked`, whose lanes are not used, and then the substitutes.
     let mut taken: Vec<Replica> = Vec::new();
     let has = |taken: &[Replica], node| taken.iter().any(|one| one.node == node);
     for &Destination { node, .. } in asked {
@@ -67,7 +70,7 @@ pub(super) fn on_distinct_nodes(
             taken.push(Replica { node, lane: 0 });
         }
     }
-    let named = taken.len();
+    let distinct_asked = taken.len();
     for replica in present {
         let is_fit = image.availability(replica.node) == NodeAvailability::Full;
         if is_fit && taken.len() < asked.len() && !has(&taken, replica.node) {
@@ -78,17 +81,19 @@ pub(super) fn on_distinct_nodes(
     if taken.len() < count {
         taken = placement.more_replicas(&taken, count);
     }
-    let mut others = taken[named..].iter().map(|&Replica { node, lane }| {
-        let is_present = has(present, node);
-        let lanes = if is_present { Vec::new() } else { vec![lane] };
-        Destination { node, lanes }
-    });
+    let mut substitutes = taken[distinct_asked..]
+        .iter()
+        .map(|&Replica { node, lane }| {
+            let is_present = has(present, node);
+            let lanes = if is_present { Vec::new() } else { vec![lane] };
+            Destination { node, lanes }
+        });
     let mut distinct: Vec<Destination> = Vec::new();
     for destination in asked {
         if distinct.iter().all(|other| other.node != destination.node) {
             distinct.push(destination.clone());
         } else {
-            distinct.extend(others.next());
+            distinct.extend(substitutes.next());
         }
     }
     distinct

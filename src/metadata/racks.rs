@@ -13,8 +13,9 @@ pub(super) fn hash<'a>(
     let mut all = 0;
     for (index, place) in (first..).zip(places) {
         let racks = || place.replicas.iter().filter_map(|one| image.rack(one.node));
-        for (at, rack) in racks().enumerate() {
-            if racks().take(at).all(|earlier| earlier != rack) {
+        for (position, rack) in racks().enumerate() {
+            // A rack counts once, or two replicas in it would cancel out.
+            if racks().take(position).all(|earlier| earlier != rack) {
                 let number = u64::from(index.cast_unsigned()) << 32;
                 all ^= mixed(number | u64::from(crc32fast::hash(rack.as_bytes())));
             }

@@ -4,11 +4,11 @@
 //!
 //! 1. The controller adds the new replicas. The old ones keep everything, so the reassignment can
 //!    be cancelled.
-//! 2. The reassignment waits until all new replicas are in sync, and `min.insync.replicas` of the
-//!    target. Then a leader that does not stay asks to hand over. It first waits until the others
-//!    have all records, because one of them may have started with a torn tail.
-//! 3. The leader asks for an ISR without the old replicas. Only it knows when that is safe:
-//!    one of them may still believe that it leads.
+//! 2. The reassignment waits until all new replicas are in sync, and at least `min.insync.replicas`
+//!    replicas of the target. Then a leader outside the target asks to hand over. It first waits
+//!    until the others have all records, because one of them may have started with a torn tail.
+//! 3. The leader asks for an ISR without the old replicas. Only the leader knows when that is safe,
+//!    because an old replica may still believe that it leads.
 //! 4. In the same change, the controller removes the old replicas.
 //!
 //! If a reassignment is cancelled or changed, the replicas that it has added leave by the same
@@ -32,12 +32,12 @@ use super::tables::{core_moves, log_polls, wanted_replicas};
 use super::versions::FIRST_VERSION;
 use super::{places, plans};
 
-/// A partition that moves.
+/// A running reassignment of a partition.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Reassignment {
     /// The nodes that hold the replicas afterwards. The first is the preferred leader.
     pub target: Vec<NodeId>,
-    /// The nodes that held them before.
+    /// The nodes that held the replicas before.
     pub before: Vec<NodeId>,
 }
 
@@ -48,19 +48,19 @@ impl Reassignment {
         new.filter(|node| !self.before.contains(node))
     }
 
-    /// The nodes that lose theirs, also those that a cancelled reassignment has added.
+    /// The nodes that lose their replica, including those that a cancelled reassignment has added.
     pub fn removing(&self, place: &PartitionPlace) -> impl Iterator<Item = NodeId> {
         let replicas = place.replicas.iter().map(|replica| replica.node);
         replicas.filter(|node| !self.target.contains(node))
     }
 
-    /// The replicas that can be removed now. Some other replica is in sync.
+    /// The replicas that can be removed now. If there are any, a replica that stays is in sync.
     pub fn unneeded(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> Vec<NodeId> {
         self.unneeded_with(image, topic, place, 1)
     }
 
     /// As [`Reassignment::unneeded`], for a leader whose `min.insync.replicas` is `in_sync_min`.
-    /// The controller does not know a value in the leader's file.
+    /// The controller does not know a value from the leader's configuration file.
     pub fn unneeded_with(
         &self,
         image: &Image,
@@ -68,7 +68,8 @@ impl Reassignment {
         place: &PartitionPlace,
         in_sync_min: usize,
     ) -> Vec<NodeId> {
-        // The store keeps only what some replica has, so the removal of one could delete records.
+        // While a topic leaves tiered storage, the store keeps only records that some replica has.
+        // So the removal of a replica could delete records.
         if image.is_leaving_tier(topic.id) {
             return Vec::new();
         }
@@ -91,8 +92,9 @@ impl Reassignment {
             && complete().filter(stays).count() >= least.min(complete().count())
     }
 
-    /// Whether the target can do without the old replicas: the added ones are in sync, and
-    /// `in_sync_min` in all. A replica that stays and is behind would be as far behind afterwards.
+    /// Whether the target can do without the old replicas: all added replicas are in sync, and at
+    /// least `in_sync_min` replicas of the target. A lagging replica that stays is not awaited,
+    /// because it would lag just as much without the reassignment.
     fn has_caught_up(&self, image: &Image, place: &PartitionPlace, in_sync_min: usize) -> bool {
         let is_in_sync = |node: &NodeId| place.in_sync.contains(node);
         let in_sync = self.target.iter().filter(|node| is_in_sync(node)).count();
@@ -133,28 +135,27 @@ impl Destination {
     }
 }
 
-/// An internal topic with at least this many replicas gets `min.insync.replicas=2`, unless it has
-/// its own value.
+/// An internal topic with at least this many replicas gets `min.insync.replicas=2`, unless the
+/// topic has its own value.
 const REPLICAS_FOR_TWO_IN_SYNC: usize = 3;
-/// The most partitions that one command spreads. Further ones follow with the next command.
+/// The most partitions that get more replicas in one command. The rest follow with the next one.
 const SPREAD_MAX: usize = 100;
 
-fn find(image: &Image, id: TopicId, index: i32) -> Result<&PartitionPlace, Refusal> {
-    let topic = image.topic_by_id(id);
-    let place = topic.and_then(|topic| topic.partition(index));
-    place.ok_or_else(|| {
+fn existing_place(image: &Image, key: PartitionKey) -> Result<&PartitionPlace, Refusal> {
+    image.place(key).ok_or_else(|| {
         let message = "The partition does not exist.";
         Refusal::new(ErrorCode::UnknownTopicOrPartition, message)
     })
 }
 
-/// Begins to move a partition, or changes where it moves to.
+/// Starts the reassignment of a partition, or changes the target of the running one.
 pub(super) fn start(
     image: &Image,
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     asked: &[Destination],
 ) -> Result<Vec<Change>, Refusal> {
-    let place = find(image, id, index)?;
+    let PartitionKey { topic: id, index } = key;
+    let place = existing_place(image, key)?;
     plans::check(image, asked)?;
     let mut placement = Placement::new(image);
     let destinations = &plans::on_distinct_nodes(image, &mut placement, asked, &place.replicas);
@@ -168,21 +169,23 @@ pub(super) fn start(
             None => place.replicas.iter().map(|replica| replica.node).collect(),
         },
     };
-    let lane_of = |destination: &Destination| {
+    let mut target = Vec::with_capacity(destinations.len());
+    for destination in destinations {
         let node = destination.node;
-        let present = place.lane_on(destination.node);
-        let lane = present.map_or_else(|| free_lane(image, destination), Ok)?;
-        Ok(Replica { node, lane })
-    };
-    let target = destinations
+        let lane = match place.lane_on(node) {
+            Some(present) => present,
+            None => free_lane(image, destination)?,
+        };
+        target.push(Replica { node, lane });
+    }
+    let mut changes = set_target(image, key, place, target, reassignment)?;
+    // Present replicas may have to move to another lane of their node.
+    let destination_on = |node| destinations.iter().find(|one| one.node == node);
+    let wanted = place
+        .replicas
         .iter()
-        .map(lane_of)
-        .collect::<Result<_, Refusal>>()?;
-    let mut changes = with_replicas(image, (id, index), place, (target, reassignment))?;
-    let key = PartitionKey { topic: id, index };
-    let of_node = |node| destinations.iter().find(|one| one.node == node);
-    let wanted = place.replicas.iter().map(|it| (it.node, of_node(it.node)));
-    core_moves::redirect(image, (key, place), wanted, &mut changes)?;
+        .map(|replica| (replica.node, destination_on(replica.node)));
+    core_moves::redirect(image, key, place, wanted, &mut changes)?;
     if asked.len() < planned_replicas(image, id, index) {
         // Otherwise the controller would add the replicas again.
         changes.extend(wanted_replicas::forget(image, id));
@@ -190,7 +193,8 @@ pub(super) fn start(
     changes.extend(wanted_replicas::store(
         image,
         id,
-        (asked.len(), destinations.len()),
+        asked.len(),
+        destinations.len(),
     )?);
     Ok(changes)
 }
@@ -216,23 +220,23 @@ pub(super) fn free_lane(image: &Image, destination: &Destination) -> Result<u16,
 }
 
 /// Cancels a reassignment: the partition stays where it was before.
-pub(super) fn cancel(image: &Image, id: TopicId, index: i32) -> Result<Vec<Change>, Refusal> {
-    let key = PartitionKey { topic: id, index };
-    let place = find(image, id, index)?;
-    let mut changes = match image.reassignment(id, index) {
-        Some(reassignment) => taken_back(image, (id, index), place, reassignment)?,
+pub(super) fn cancel(image: &Image, key: PartitionKey) -> Result<Vec<Change>, Refusal> {
+    let place = existing_place(image, key)?;
+    let mut changes = match image.reassignment(key.topic, key.index) {
+        Some(reassignment) => revert(image, key, place, reassignment)?,
         None if image.core_moves(key).next().is_some() => Vec::new(),
         // Kafka sends no message.
         None => return Err(Refusal::new(ErrorCode::NoReassignmentInProgress, "")),
     };
     let wanted = place.replicas.iter().map(|replica| (replica.node, None));
-    core_moves::redirect(image, (key, place), wanted, &mut changes)?;
+    core_moves::redirect(image, key, place, wanted, &mut changes)?;
     Ok(changes)
 }
 
-fn taken_back(
+/// Makes the replicas from before a reassignment its target.
+fn revert(
     image: &Image,
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     place: &PartitionPlace,
     reassignment: &Reassignment,
 ) -> Result<Vec<Change>, Refusal> {
@@ -246,18 +250,21 @@ fn taken_back(
         before: reassignment.before.clone(),
     };
     let target = before.filter_map(replica).collect();
-    with_replicas(image, (id, index), place, (target, back))
+    set_target(image, key, place, target, back)
 }
 
-/// The changes that begin a reassignment. `target` has the replicas of its target.
-fn with_replicas(
+/// The changes that make `reassignment` the running one. `target` has the replicas on the nodes of
+/// `reassignment.target`. The other present replicas stay behind them until they can be removed.
+fn set_target(
     image: &Image,
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     place: &PartitionPlace,
-    (mut target, reassignment): (Vec<Replica>, Reassignment),
+    mut target: Vec<Replica>,
+    reassignment: Reassignment,
 ) -> Result<Vec<Change>, Refusal> {
-    let topic = image.topic_by_id(id).expect("it has the partition");
-    // Without an ISR no replica is removed. An added node may have kept the last records.
+    let PartitionKey { topic: id, index } = key;
+    let topic = image.topic_by_id(id).expect("the partition exists");
+    // With an empty ISR no replica is removed, and an added node may still have the last records.
     if !place.in_sync.is_empty() && !reassignment.has_enough_replicas(image, topic, place) {
         let message = "too few of the replicas that would remain are in sync; try again later";
         let code = ErrorCode::EligibleLeadersNotAvailable;
@@ -269,11 +276,11 @@ fn with_replicas(
         replicas: target,
         ..place.clone()
     };
-    let (placed, reassignment) = advanced(image, topic, placed, reassignment);
+    let (placed, reassignment) = advance(image, topic, placed, reassignment);
     let is_other_reassignment = image.reassignment(id, index) != reassignment.as_ref();
     let mut changes = Vec::new();
-    // Another reassignment needs another epoch too, because the leader may have asked to end the
-    // old one.
+    // A changed reassignment alone needs a new partition epoch too, because the leader may have
+    // asked to end the old reassignment.
     if placed != *place || is_other_reassignment {
         let place = PartitionPlace {
             partition_epoch: place.partition_epoch + 1,
@@ -291,28 +298,30 @@ fn with_replicas(
     Ok(changes)
 }
 
-/// The changes for a new ISR of a partition, with the next step of its reassignment.
+/// The changes for a `place` with a new ISR, including the next step of its reassignment. See
+/// [`crate::InSyncChange::hands_over`].
 pub(super) fn with_in_sync(
     image: &Image,
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     mut place: PartitionPlace,
     hands_over: bool,
 ) -> Vec<Change> {
+    let PartitionKey { topic: id, index } = key;
     let Some(reassignment) = image.reassignment(id, index) else {
         return vec![Change::PartitionChanged { id, index, place }];
     };
-    let topic = image.topic_by_id(id).expect("it has the partition");
+    let topic = image.topic_by_id(id).expect("the partition exists");
     let unneeded = reassignment.unneeded(image, topic, &place);
     if hands_over && unneeded.contains(&place.leader) {
-        let set = place.in_sync.iter().copied();
-        let may_lead = set.filter(|node| !unneeded.contains(node));
+        let in_sync = place.in_sync.iter().copied();
+        let may_lead = in_sync.filter(|node| !unneeded.contains(node));
         let leader = may_lead.min_by_key(|node| !image.serves(*node));
         place.leader = leader.expect("a replica that stays is in sync");
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
-    let (place, left) = advanced(image, topic, place, reassignment.clone());
+    let (place, running) = advance(image, topic, place, reassignment.clone());
     let mut changes = vec![Change::PartitionChanged { id, index, place }];
-    if left.is_none() {
+    if running.is_none() {
         let reassignment = None;
         changes.push(Change::ReassignmentSet {
             id,
@@ -323,9 +332,9 @@ pub(super) fn with_in_sync(
     changes
 }
 
-/// Removes the unneeded replicas once none of them is in sync. Returns the reassignment if it goes
-/// on. The partition epoch stays as it is.
-fn advanced(
+/// Removes the unneeded replicas once none of them is in sync. Returns the new place, and the
+/// reassignment unless it has ended. The partition epoch stays as it is.
+fn advance(
     image: &Image,
     topic: &Topic,
     mut place: PartitionPlace,
@@ -333,7 +342,8 @@ fn advanced(
 ) -> (PartitionPlace, Option<Reassignment>) {
     let unneeded = reassignment.unneeded(image, topic, &place);
     let stays = |node: &NodeId| !unneeded.contains(node);
-    // With slack, those that stay may lack committed records. The leader gives it up first.
+    // With slack, the replicas that stay may lack committed records. So the leader must give up its
+    // slack first.
     let mut may_remove = !unneeded.is_empty() && place.slack.is_none();
     if planted::on("remove-replicas-with-slack") {
         may_remove = !unneeded.is_empty();
@@ -341,9 +351,11 @@ fn advanced(
     if may_remove && stays(&place.leader) && place.in_sync.iter().all(stays) {
         place.replicas.retain(|replica| stays(&replica.node));
         place.eligible_leaders.retain(stays);
-        // A removed replica may be added again before its node knows of either. The node would then
-        // drop a log that counts as in sync. With a new epoch, the leader refuses it until it
-        // knows.
+        // The new leader epoch guards against this race:
+        // 1. A replica is removed and added again, before its node has seen either change.
+        // 2. The node goes on fetching, so the replica joins the ISR.
+        // 3. The node sees the removal, and drops a log that counts as in sync.
+        // With a new epoch, the leader refuses the fetches of step 2.
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
     let is_over = reassignment.has_arrived(image, topic, &place)
@@ -351,11 +363,11 @@ fn advanced(
     (place, (!is_over).then_some(reassignment))
 }
 
-/// Gives topics more replicas after nodes have joined: those with a stored factor, and the broker's
-/// own. `replicas_of` is the wanted number for one of the broker's own.
+/// Gives topics more replicas after nodes have joined: the topics with a stored replication factor,
+/// and the internal ones. `internal_factor` returns the wanted factor of an internal topic.
 pub(super) fn spread(
     image: &Image,
-    replicas_of: impl Fn(&Topic) -> usize,
+    internal_factor: impl Fn(&Topic) -> usize,
 ) -> Result<Vec<Change>, Refusal> {
     let serving = image
         .nodes()
@@ -364,18 +376,18 @@ pub(super) fn spread(
     let mut placement = Placement::new(image);
     let mut changes = Vec::new();
     let replicas_of = |topic: &Topic| {
-        let internal = topic.is_internal().then(|| replicas_of(topic));
+        let internal = topic.is_internal().then(|| internal_factor(topic));
         internal.max(image.wanted_replicas(topic.id)).unwrap_or(0)
     };
     let growing = image.topics().filter(|topic| replicas_of(topic) > 0);
-    let few = growing
+    let lacking = growing
         .flat_map(|topic| places::of(topic))
         .filter(|(topic, index, place)| {
             place.replicas.len() < replicas_of(topic).min(nodes)
                 && image.reassignment(topic.id, *index).is_none()
                 && image.is_led(place)
         });
-    for (topic, index, place) in few.take(SPREAD_MAX) {
+    for (topic, index, place) in lacking.take(SPREAD_MAX) {
         let wanted = replicas_of(topic).min(nodes);
         let replicas = placement.more_replicas(&place.replicas, wanted);
         let nodes = |copies: &[Replica]| copies.iter().map(|replica| replica.node).collect();
@@ -383,8 +395,11 @@ pub(super) fn spread(
             target: nodes(&replicas),
             before: nodes(&place.replicas),
         };
-        let moved = (replicas, reassignment);
-        changes.extend(with_replicas(image, (topic.id, index), place, moved)?);
+        let key = PartitionKey {
+            topic: topic.id,
+            index,
+        };
+        changes.extend(set_target(image, key, place, replicas, reassignment)?);
         let has_own = topic.configs.contains_key(IN_SYNC_MIN);
         if topic.is_internal() && wanted >= REPLICAS_FOR_TWO_IN_SYNC && !has_own {
             let id = topic.id;
@@ -413,54 +428,47 @@ pub enum Election {
     Unclean,
 }
 
-/// Elects another leader.
+/// Carries out an election that a client has asked for.
 pub(super) fn elect(
     image: &Image,
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     election: Election,
 ) -> Result<Vec<Change>, Refusal> {
-    let place = find(image, id, index)?;
-    let serves = |node: &NodeId| image.replica_serves(place, *node);
-    let replicas = || place.replicas.iter().map(|replica| replica.node);
-    let refused = |code, message| Err(Refusal::new(code, message));
-    let (is_needed, changes) = match election {
-        Election::Preferred => {
-            let preferred = replicas().next().filter(|node| *node != place.leader);
-            let may_lead = |node: &NodeId| serves(node) && place.in_sync.contains(node);
-            let changes = preferred.filter(may_lead).map(|leader| {
-                let place = place.led_by(leader);
-                vec![Change::PartitionChanged { id, index, place }]
-            });
-            (preferred.is_some(), changes)
-        }
-        Election::Unclean => {
-            let key = PartitionKey { topic: id, index };
-            (!image.is_led(place), log_polls::elect(image, key, place))
-        }
-    };
-    if !is_needed {
+    let place = existing_place(image, key)?;
+    let not_needed = || {
         let message = "Leader election not needed for topic partition.";
-        return refused(ErrorCode::ElectionNotNeeded, message);
-    }
-    let Some(changes) = changes else {
-        return match election {
-            Election::Preferred => refused(
-                ErrorCode::PreferredLeaderNotAvailable,
-                "The preferred leader was not available.",
-            ),
-            Election::Unclean => refused(
-                ErrorCode::EligibleLeadersNotAvailable,
-                "Eligible topic partition leaders are not available.",
-            ),
-        };
+        Err(Refusal::new(ErrorCode::ElectionNotNeeded, message))
     };
-    Ok(changes)
+    match election {
+        Election::Preferred => {
+            let first = place.replicas.first().map(|replica| replica.node);
+            let Some(preferred) = first.filter(|node| *node != place.leader) else {
+                return not_needed();
+            };
+            if !image.replica_serves(place, preferred) || !place.in_sync.contains(&preferred) {
+                let message = "The preferred leader was not available.";
+                return Err(Refusal::new(
+                    ErrorCode::PreferredLeaderNotAvailable,
+                    message,
+                ));
+            }
+            Ok(vec![Change::partition_changed(
+                key,
+                place.led_by(preferred),
+            )])
+        }
+        Election::Unclean if image.is_led(place) => not_needed(),
+        Election::Unclean => log_polls::elect(image, key, place).ok_or_else(|| {
+            let message = "Eligible topic partition leaders are not available.";
+            Refusal::new(ErrorCode::EligibleLeadersNotAvailable, message)
+        }),
+    }
 }
 
 /// Makes a former replica the leader, alone in its ISR.
 ///
-/// On a node with a replica, it takes the place of that one. Any other is added, with a
-/// reassignment that removes it again once the assigned replicas have its records.
+/// If its node also has a replica, the former replica replaces that one. Otherwise the former
+/// replica is added, with a reassignment that removes it once the assigned ones have its records.
 pub(super) fn elect_former(
     image: &Image,
     key: PartitionKey,
@@ -493,17 +501,13 @@ pub(super) fn elect_former(
             reassignment: Some(reassignment),
         })
     };
-    let mut changes = vec![Change::PartitionChanged {
-        id,
-        index,
-        place: elected,
-    }];
+    let mut changes = vec![Change::partition_changed(key, elected)];
     changes.extend(removal.into_iter().chain(ended_move));
     changes
 }
 
-/// A replica in service, preferably one with all committed records. Only a poll shows which of
-/// the others has the most: see [`log_polls`].
+/// A replica in service, preferably a complete one. Only a poll shows which of the incomplete
+/// replicas has the most records: see [`log_polls`].
 pub(super) fn any_leader(image: &Image, place: &PartitionPlace) -> Option<NodeId> {
     let replicas = place.replicas.iter().map(|replica| replica.node);
     let serving = replicas.filter(|node| image.replica_serves(place, *node));

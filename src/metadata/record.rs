@@ -18,8 +18,8 @@ use super::reassignments::Reassignment;
 use super::tables::AnyEdit;
 use super::versions::Versions;
 
-/// Types 1 and 3 are of builds for a single node. A place was a leader, its lane, and the nodes of
-/// the replicas.
+/// Types 1 and 3 were written by builds without clusters. Their place has only a leader, its lane,
+/// its epoch, and the nodes of the replicas.
 const TOPIC_CREATED_ON_ONE_NODE: u16 = 1;
 const TOPIC_DELETED: u16 = 2;
 const PARTITIONS_ADDED_ON_ONE_NODE: u16 = 3;
@@ -27,7 +27,7 @@ const TOPIC_CONFIGS_SET: u16 = 4;
 const BROKER_CONFIGS_SET: u16 = 5;
 const PRODUCER_IDS_ALLOCATED: u16 = 6;
 const DELETED_TOPICS_SET: u16 = 7;
-/// From builds for a single node. Now read as a registration.
+/// Written by builds without clusters, and read as a registration.
 const LANES_ADDED: u16 = 8;
 const GROUP_CONFIGS_SET: u16 = 9;
 const TOPIC_CREATED: u16 = 10;
@@ -42,7 +42,7 @@ const NODE_REMOVED: u16 = 17;
 const REASSIGNMENT_SET: u16 = 18;
 const NODE_REGISTERED: u16 = 19;
 const VERSION_FINALIZED: u16 = 20;
-/// As 10 to 12, with the slack after each place. Only cluster version 4 has slack.
+/// As types 10 to 12, with the slack after each place. Slack exists since cluster version 4.
 const TOPIC_CREATED_WITH_SLACK: u16 = 21;
 const PARTITIONS_ADDED_WITH_SLACK: u16 = 22;
 const PARTITION_CHANGED_WITH_SLACK: u16 = 23;
@@ -105,7 +105,11 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
         } => {
             put_text(out, name);
             out.extend_from_slice(&id.0);
-            let kind = put_places(out, partitions, (TOPIC_CREATED, TOPIC_CREATED_WITH_SLACK));
+            let kind = if put_places(out, partitions) {
+                TOPIC_CREATED_WITH_SLACK
+            } else {
+                TOPIC_CREATED
+            };
             put_map(out, configs);
             kind
         }
@@ -120,8 +124,11 @@ fn encode(change: &Change, out: &mut Vec<u8>) {
         } => {
             out.extend_from_slice(&id.0);
             out.extend_from_slice(&first.to_le_bytes());
-            let kinds = (PARTITIONS_ADDED, PARTITIONS_ADDED_WITH_SLACK);
-            put_places(out, partitions, kinds)
+            if put_places(out, partitions) {
+                PARTITIONS_ADDED_WITH_SLACK
+            } else {
+                PARTITIONS_ADDED
+            }
         }
         Change::PartitionChanged { id, index, place } => {
             out.extend_from_slice(&id.0);
@@ -229,7 +236,7 @@ pub(super) fn put_scope(out: &mut Vec<u8>, scope: ConfigScope) {
     out.extend_from_slice(&node.0.to_le_bytes());
 }
 
-/// Leaves out the versions.
+/// Appends a registration without its versions.
 pub(super) fn put_registration(out: &mut Vec<u8>, registration: &Registration) {
     out.extend_from_slice(&registration.cores.to_le_bytes());
     out.extend_from_slice(&registration.lanes.to_le_bytes());
@@ -248,15 +255,16 @@ pub(super) fn put_registration(out: &mut Vec<u8>, registration: &Registration) {
     });
 }
 
-/// Returns the type of the change: the second one if a place has slack.
-fn put_places(out: &mut Vec<u8>, places: &[PartitionPlace], kinds: (u16, u16)) -> u16 {
-    if places.iter().any(|place| place.slack.is_some()) {
+/// Appends places. If any place has slack, all are written with the field for it. Returns whether
+/// they were, because the change then needs another type.
+fn put_places(out: &mut Vec<u8>, places: &[PartitionPlace]) -> bool {
+    let has_slack = places.iter().any(|place| place.slack.is_some());
+    if has_slack {
         put_many(out, places.iter(), put_place_with_slack);
-        kinds.1
     } else {
         put_many(out, places.iter(), put_place);
-        kinds.0
     }
+    has_slack
 }
 
 fn put_place_with_slack(out: &mut Vec<u8>, place: &PartitionPlace) {
@@ -318,8 +326,10 @@ fn decode(bytes: &mut Bytes<'_>) -> Result<Change, RecordError> {
             .u8()
             .map(|version| Change::VersionFinalized { version }),
         NODE_FENCED => node_fenced(&mut body),
-        VOTERS_SET => { body.members() }.map(|voters| Change::VotersSet { voters }),
-        OBSERVERS_SET => { body.members() }.map(|observers| Change::ObserversSet { observers }),
+        VOTERS_SET => body.members().map(|voters| Change::VotersSet { voters }),
+        OBSERVERS_SET => body
+            .members()
+            .map(|observers| Change::ObserversSet { observers }),
         REASSIGNMENT_SET => reassignment_set(&mut body),
         NODE_REMOVED => body.node().map(|node| Change::NodeRemoved { node }),
         GROUP_CONFIGS_SET => group_configs_set(&mut body),

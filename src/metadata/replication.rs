@@ -1,4 +1,4 @@
-//! How many replicas a topic gets, and how many of them must be in sync, if nobody says so.
+//! The default replication factor and the default `min.insync.replicas` of a topic.
 
 use streambus_planted as planted;
 use streambus_settings::caching;
@@ -17,8 +17,9 @@ const SAFE_REPLICAS: usize = 3;
 const SAFE_IN_SYNC: u32 = 2;
 
 impl Image {
-    /// Whether the replicas of a partition may count batches before their sync. Only the minimum in
-    /// the metadata counts, because only that keeps a second replica eligible.
+    /// Whether the replicas of a partition may acknowledge batches before they are synced
+    /// (`write.caching`). Only a `min.insync.replicas` in the metadata counts, because only that
+    /// value keeps a second replica eligible.
     pub fn may_cache(&self, topic: &Topic, index: i32) -> bool {
         if !caching::is_asked(&topic.configs) {
             return false;
@@ -48,8 +49,8 @@ pub(super) fn check_caching(image: &Image, configs: &ConfigMap) -> Result<(), Re
     Ok(())
 }
 
-/// A `min.insync.replicas` that only a node knows. A topic with `write.caching` needs it in the
-/// metadata: see [`Image::may_cache`].
+/// The node's own `min.insync.replicas`, if it is above the cluster's. A topic with `write.caching`
+/// needs that value in the metadata: see [`Image::may_cache`].
 pub(super) fn caching_in_sync_min(image: &Image, file: &NodeFile) -> Option<u32> {
     let inherited = TopicSettings::resolve(&file.layers(image), &ConfigMap::new());
     let least = inherited.min_insync_replicas;

@@ -1,7 +1,7 @@
 //! The controller's part of `restore.retention.hold`.
 //!
-//! A hold outlasts a tenant's quota on retention. So a topic gets one only while it is a mirror,
-//! which only an operator can create.
+//! A hold keeps records for longer than a tenant's quota on retention allows. So a topic gets a
+//! hold only while it is a mirror, which only an operator can create.
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -13,7 +13,7 @@ use crate::tables::MirrorTopic;
 use crate::{Alteration, Change, Image, Refusal, SIXTH_VERSION};
 
 impl Image {
-    /// The hold of a topic. It does not begin to run out while a restore still fills the topic.
+    /// The hold of a topic. The hold does not begin to run out while a restore fills the topic.
     pub fn restore_hold(&self, id: TopicId, now_ms: i64) -> Option<RestoreHold> {
         let hold = RestoreHold::parse(self.topic_by_id(id)?.configs.get(RESTORE_HOLD)?)?;
         let mirror = self.table::<MirrorTopic>().get(&id);
@@ -37,7 +37,8 @@ impl Image {
     }
 }
 
-/// Tools that replace all settings of a topic know nothing of its hold, and must not end it.
+/// Copies a topic's hold into `after` if a client replaces all settings. Such a client knows
+/// nothing of the hold, and must not end it.
 pub(crate) fn keep(before: &ConfigMap, alteration: &Alteration, after: &mut ConfigMap) {
     if let (Alteration::Replace(_), Some(hold)) = (alteration, before.get(RESTORE_HOLD)) {
         after.entry(RESTORE_HOLD.to_owned()).or_insert(hold.clone());

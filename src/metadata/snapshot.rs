@@ -1,4 +1,5 @@
-//! Snapshots: all changes that create an image from an empty one. A start reads them like deltas.
+//! Snapshots: the changes that create an image from an empty one. A starting node reads them like
+//! deltas.
 
 use super::delta::Change;
 use super::image::Image;

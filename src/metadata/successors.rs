@@ -1,7 +1,8 @@
 //! Spreads the partitions that a node stops leading over the other nodes.
 //!
 //! An election takes the front of the ISR, and that is often the same node for all partitions of a
-//! leader. Any replica in the ISR may lead instead: one that has restarted compares its log first.
+//! leader. Any replica in the ISR may lead instead, because a replica that has restarted compares
+//! its log with the others first.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use crate::{Change, Image, NodeId, SECOND_VERSION};
 /// that order, and so few partitions leave little to even out.
 const IN_ORDER_MAX: usize = 3;
 
-/// The same changes, with new leaders that take turns. A first replica keeps its election.
+/// Rewrites the elections in `changes`, so that equally good nodes take turns as the new leader.
+/// The election of a preferred leader stays as it is.
 pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     // In the first version, only its place at the back keeps an older copy from leading.
     if image.version() < SECOND_VERSION {
@@ -31,7 +33,7 @@ pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     if elections.len() <= IN_ORDER_MAX {
         return changes;
     }
-    let mut taken: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut elections_won: BTreeMap<NodeId, usize> = BTreeMap::new();
     for (place, passed_over) in elections {
         let best = image.leader_rank(place, place.leader);
         let equals = place.in_sync.iter().copied().filter(|node| {
@@ -40,9 +42,9 @@ pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
                 && image.leader_rank(place, *node) == best
         });
         place.leader = equals
-            .min_by_key(|node| taken.get(node).copied())
+            .min_by_key(|node| elections_won.get(node).copied())
             .unwrap_or(place.leader);
-        *taken.entry(place.leader).or_default() += 1;
+        *elections_won.entry(place.leader).or_default() += 1;
     }
     changes
 }

@@ -1,8 +1,8 @@
 //! Tables of records: the one way to store a new fact of the cluster.
 //!
-//! Each kind of [`Record`] has a table in the image, and one change, [`Edit`], puts or removes a
-//! record. The log, snapshots, differences and the hash serve all kinds that [`crate::tables`]
-//! lists. A change touches one record, however large its table is.
+//! Each kind of [`Record`] has a table in the image. One kind of change, [`Edit`], puts or removes
+//! a record. The log, snapshots, differences and the hash handle every kind that [`crate::tables`]
+//! lists. An edit touches one record, however large its table is.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -18,9 +18,9 @@ use super::image::Image;
 use super::node::NodeId;
 use super::tables::{AnyEdit, Tables};
 
-/// A kind of fact. The rules that put its records must bound their number and size.
+/// A kind of fact. The rules that put records of a kind must bound their number and size.
 pub trait Record: Clone + Debug + Eq {
-    /// What identifies a record in its table. The record does not repeat it.
+    /// What identifies a record in its table. The record does not repeat its key.
     type Key: Plain + Clone + Debug + Ord;
 
     /// The keys of the records that are removed together with a topic.
@@ -52,13 +52,13 @@ pub struct Edit<R: Record> {
     pub record: Option<R>,
 }
 
-/// A kind of record that has its line in [`crate::tables`], which implements this.
+/// A kind of record that is listed in [`crate::tables`]. The macro there implements this trait.
 #[diagnostic::on_unimplemented(note = "add a line for `{Self}` to src/metadata/tables.rs")]
 pub trait Listed: Record {
-    /// Its table.
+    /// The table of this kind.
     fn table(tables: &Tables) -> &Table<Self>;
 
-    /// An edit of this kind as one of any kind.
+    /// Wraps an edit of this kind into the enum of all kinds.
     fn into_any(edit: Edit<Self>) -> AnyEdit;
 
     /// The edit, if it is of this kind.
@@ -77,7 +77,7 @@ impl Change {
         Change::Record(R::into_any(Edit { key, record: None }))
     }
 
-    /// The change, if it edits a record of this kind.
+    /// The edit in this change, if the change edits a record of kind `R`.
     pub fn edit<R: Listed>(&self) -> Option<&Edit<R>> {
         match self {
             Change::Record(edit) => R::from_any(edit),
@@ -85,7 +85,8 @@ impl Change {
         }
     }
 
-    /// What it changes, for backups and mirrors. No arm is a wildcard, so a new change must say.
+    /// The kind of state that the change touches, for backups and mirrors. The match has no
+    /// wildcard arm, so that a new change must be classified.
     pub fn state_kind(&self) -> StateKind {
         match self {
             Change::TopicCreated { .. }
@@ -126,8 +127,8 @@ impl Change {
 }
 
 impl Delta {
-    /// The edits of one kind, in order. An index that begins with [`Image::table`] and follows them
-    /// stays equal to the table, also when the node catches up by a snapshot.
+    /// The edits of one kind, in order. A copy of [`Image::table`] that applies these edits stays
+    /// equal to the table, even when the node catches up by a snapshot.
     pub fn edits<'a, R: Listed + 'a>(&'a self) -> impl Iterator<Item = &'a Edit<R>> {
         self.changes.iter().filter_map(Change::edit)
     }
@@ -162,7 +163,7 @@ pub(super) fn difference<'a, R: Listed>(
     removed.chain(newer.iter().filter(is_new).map(put))
 }
 
-/// Removes the records of a topic or a node that `change` ends.
+/// Adds to `removals` the records of the topic or node that `change` deletes.
 pub(super) fn orphans<R: Listed>(table: &Table<R>, change: &Change, removals: &mut Vec<Change>) {
     let keys = match change {
         Change::TopicDeleted { id } => R::of_topic(*id),
@@ -173,7 +174,7 @@ pub(super) fn orphans<R: Listed>(table: &Table<R>, change: &Change, removals: &m
     removals.extend(records.map(|(key, _)| Change::remove::<R>(key.clone())));
 }
 
-/// Declares all that exists once for each kind of record.
+/// Generates `AnyEdit`, `Tables` and each `Listed` from the list in `tables.rs`.
 macro_rules! tables {
     ($($(#[$when:meta])* $number:literal => $module:ident::$name:ident since $version:literal as $kind:ident;)*) => {
         $($(#[$when])* pub use $module::$name;)*
@@ -258,7 +259,7 @@ macro_rules! tables {
                 tables.into_iter().flatten()
             }
 
-            /// Removes the records of the topics and nodes that these changes end.
+            /// The removals of the records of the topics and nodes that `changes` delete.
             pub(crate) fn orphans(&self, changes: &[$crate::Change]) -> Vec<$crate::Change> {
                 let mut removals = Vec::new();
                 for change in changes {

@@ -1,10 +1,10 @@
 //! All kinds of records. See [`crate::Record`], and CONTRIBUTING.md for the steps to add one.
 //!
-//! A line has the kind's type in the metadata log, and the first cluster version that writes it. A
-//! number is never used again.
+//! Each line has the record's type number in the metadata log, and the first cluster version that
+//! may write the record. A number is never reused.
 //!
-//! The last word is a [`streambus_proto::recovery::StateKind`]. It says whether backups and mirrors
-//! carry the records.
+//! The last word of a line is a [`streambus_proto::recovery::StateKind`], which decides whether
+//! backups and mirrors carry the records.
 
 pub mod acls;
 pub mod address_quotas;

@@ -1,4 +1,4 @@
-//! The metadata with which one node goes on after most voters are lost for good.
+//! The metadata with which one node continues after most voters are lost for good.
 //!
 //! The lost voters may have decided things that this node never got, and other nodes and clients
 //! may have seen them. So every number that must not repeat skips far ahead. The other members
@@ -11,16 +11,16 @@ use super::image::{Image, PartitionPlace};
 use super::node::NodeId;
 use super::places;
 
-/// How far terms and epochs skip: more than a node can have missed and still be the newest one.
+/// How far Raft terms and epochs skip: more than the most current surviving node can have missed.
 const EPOCHS_SKIPPED: u16 = 1_000;
-/// The same for entries of the metadata log, and for producer ids.
+/// How far the metadata index and the producer ids skip.
 const IDS_SKIPPED: u32 = 1_000_000;
 
 /// Makes `node` the only voter. Returns the delta, and by how much Raft's term must grow. `None` if
 /// the node is not a member.
 ///
-/// The distances grow with the number of the node. If an operator does this on two nodes, the
-/// metadata of one are later in every way, so the other one follows.
+/// The distances grow with the node's id. If an operator takes over on two nodes, the metadata of
+/// the node with the higher id are later in every respect, so the other node follows it.
 pub fn take_over(image: &Image, node: NodeId) -> Option<(Delta, u64)> {
     let (voters, observers): (Vec<_>, Vec<_>) = image
         .members()

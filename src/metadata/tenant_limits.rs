@@ -1,5 +1,5 @@
-//! The quotas that the controller decides, and that are therefore exact: topics, partitions and the
-//! longest retention.
+//! The tenant quotas that the controller enforces, and that are therefore exact: topics, partitions
+//! and the longest retention.
 
 use streambus_proto::tenant::{self, Quota};
 use streambus_settings::layers::ConfigMap;
@@ -10,8 +10,8 @@ use crate::{Change, Image, NodeFile, NodeView, Refusal, Topic};
 /// The retention of a topic that keeps its records forever.
 const FOREVER_MS: u64 = i64::MAX.unsigned_abs();
 
-/// Checks the changes of topics against the quotas of their tenants. What exists stays as it is,
-/// also above a quota that was lowered.
+/// Checks the changes of topics against the quotas of their tenants. Existing topics stay as they
+/// are, even above a quota that was lowered.
 pub(crate) fn enforce(image: &Image, changes: &[Change], file: &NodeFile) -> Result<(), Refusal> {
     for change in changes {
         match change {
@@ -103,8 +103,8 @@ fn check_retention(
     Err(Refusal::of_tenant(message))
 }
 
-/// The retention of a tenant's topic that sets none, if the inherited one is too long. A quota that
-/// was lowered does not shorten the retention that the topic has.
+/// The retention for a tenant's topic without its own `retention.ms`. `None` unless the inherited
+/// retention exceeds the quota. A lowered quota does not shorten the topic's present retention.
 pub(crate) fn default_retention_ms(
     image: &Image,
     file: &NodeFile,
@@ -121,8 +121,13 @@ pub(crate) fn default_retention_ms(
 impl Image {
     /// How many topics a tenant has, and how many partitions.
     pub fn topics_and_partitions_of(&self, id: &str) -> (u64, u64) {
-        let sizes = self.topics_of(id).map(|it| it.partitions.len() as u64);
-        sizes.fold((0, 0), |(topics, all), size| (topics + 1, all + size))
+        let mut topics = 0;
+        let mut partitions = 0;
+        for topic in self.topics_of(id) {
+            topics += 1;
+            partitions += topic.partitions.len() as u64;
+        }
+        (topics, partitions)
     }
 }
 

@@ -14,16 +14,16 @@ use super::view::NodeView;
 const CORES_PER_NODE_MAX: u32 = 1_000;
 
 impl NodeView {
-    /// The bytes a second that this node sends to throttled replicas in all, if that limits the
-    /// followers of this partition.
+    /// The total bytes a second that this node may send to throttled replicas. `None` unless that
+    /// rate applies to the followers of this partition.
     pub fn sending_rate(&self, topic: &Topic, index: i32) -> Option<u64> {
         let rate = limit(self.settings().cluster.catch_up_bytes_per_second)?;
         let is_listed = self.lists(topic, LEADER_REPLICAS, index, self.node());
         is_listed.then_some(rate)
     }
 
-    /// The bytes a second that a node receives for throttled replicas in all, if that limits its
-    /// replica of this partition.
+    /// The total bytes a second that `follower` may receive for throttled replicas. `None` unless
+    /// that rate applies to its replica of this partition.
     pub fn receiving_rate(&self, topic: &Topic, index: i32, follower: NodeId) -> Option<u64> {
         let mut scopes = [ConfigScope::Node(follower), ConfigScope::Cluster].into_iter();
         let rate = scopes.find_map(|scope| self.broker_configs(scope)?.get(FOLLOWER_RATE));
@@ -42,7 +42,7 @@ impl NodeView {
 }
 
 impl Image {
-    /// Whether a topic's list has the replica of a partition on a node.
+    /// Whether the topic's setting `list` names the replica of partition `index` on `node`.
     fn lists(&self, topic: &Topic, list: &str, index: i32, node: NodeId) -> bool {
         let names_it = |item: &str| match item.trim().split_once(':') {
             Some((partition, broker)) => {
@@ -55,14 +55,14 @@ impl Image {
         items.is_some_and(|items| items.split(',').any(names_it))
     }
 
-    /// Whether a listener shows the node, or one of its cores, as this broker. A list does not say
-    /// through which listener it came.
+    /// Whether any listener shows the node, or one of its cores, with this broker id. All listeners
+    /// count, because the setting does not say which one the client has used.
     fn is_broker_of(&self, broker: u32, node: NodeId) -> bool {
         let listeners = self.registration(node).map_or(&[][..], |it| &it.listeners);
         let mut for_clients = listeners.iter().filter(|it| it.name != CLUSTER_ENDPOINT);
         let core = broker.checked_sub(u32::from(node.0) * CORES_PER_NODE_MAX);
         for_clients.any(|listener| match listener.core_ports.len() {
-            // It has the id of its first core while other nodes show their cores.
+            // While other nodes show their cores, this node has the broker id of its first core.
             0 => broker == u32::from(node.0) || core == Some(0),
             cores => core.is_some_and(|core| (core as usize) < cores),
         })

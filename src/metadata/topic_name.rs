@@ -27,13 +27,13 @@ pub fn is_internal(name: &str) -> bool {
 /// Why no topic can have a name. The messages are Kafka's.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidTopicName {
-    /// It is empty.
+    /// The name is empty.
     #[error("Topic name is invalid: the empty string is not allowed")]
     Empty,
-    /// It is `.` or `..`.
+    /// The name is `.` or `..`.
     #[error("Topic name is invalid: '{0}' is not allowed")]
     Dots(String),
-    /// It has this many bytes. The name is left out, because it can be as long as the request.
+    /// The name has this many bytes. It is left out, because it can be as long as the request.
     #[error(
         "Topic name is invalid: its length {0} is longer than the max allowed length {NAME_BYTES_MAX}"
     )]

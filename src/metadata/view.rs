@@ -21,7 +21,7 @@ use super::image::{ConfigScope, Image, Topic};
 use super::node::NodeId;
 use super::tables::SafeDefaults;
 
-/// The cluster and the node that a data directory belongs to. It never changes.
+/// The cluster and the node that a data directory belongs to. The identity never changes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Identity {
     /// The id of the cluster, as clients see it.
@@ -30,8 +30,8 @@ pub struct Identity {
     pub node: NodeId,
 }
 
-/// The settings of a node's own configuration. Each command includes them, because the image does
-/// not have them.
+/// The settings from a node's configuration file. They are sent with each command, because the
+/// image does not have them.
 #[derive(Clone, Debug)]
 pub struct NodeFile {
     /// The node.
@@ -57,14 +57,14 @@ impl NodeFile {
 /// The broker settings that were set at run time, as `DescribeConfigs` shows them.
 #[derive(Clone, Debug)]
 pub struct ShownSettings {
-    /// Those of one node.
+    /// The settings of one node.
     pub node: ConfigMap,
-    /// Those of the cluster.
+    /// The settings of the cluster.
     pub cluster: ConfigMap,
 }
 
 impl ShownSettings {
-    /// All sources of the node's settings, if it has this file.
+    /// All sources of the node's settings, given the settings in its configuration `file`.
     pub fn over<'a>(&'a self, file: &'a ConfigMap) -> Layers<'a> {
         Layers {
             node: Some(&self.node),
@@ -83,8 +83,8 @@ pub struct NodeView {
     settings: Rc<NodeSettings>,
     /// The settings of topics without settings of their own.
     topic_defaults: Rc<TopicSettings>,
-    /// The settings of other topics, since they were first asked for. So a change of the defaults
-    /// takes no time for each topic.
+    /// A cache of the settings of other topics, filled on first use. So a change of the defaults
+    /// only clears the cache, and does not resolve every topic again.
     topics: RefCell<BTreeMap<TopicId, Rc<TopicSettings>>>,
 }
 
@@ -163,7 +163,7 @@ impl NodeView {
     }
 
     /// The settings of a node and of the cluster, for clients. With eligible leaders, Kafka always
-    /// has a `min.insync.replicas` for the cluster: if nobody set one, it is that of the file.
+    /// shows a `min.insync.replicas` for the cluster. If none is set, the file's value is shown.
     pub fn shown_settings(&self, node: NodeId) -> ShownSettings {
         let of = |scope| self.broker_configs(scope).cloned().unwrap_or_default();
         let mut node = of(ConfigScope::Node(node));
@@ -209,7 +209,7 @@ impl NodeView {
 
     fn settings_with(&self, defaults: SafeDefaults, own: &ConfigMap) -> TopicSettings {
         let mut settings = defaults.resolve(&self.layers(), own);
-        // A later default must not compact what is uploaded.
+        // A default that changes later must not turn on compaction for a tiered topic.
         settings.cleanup_policy.compact &= !tiering::is_on(own, tiering::ENABLE);
         // Leaders of both releases must take the same records.
         if self.image.version() < crate::FIFTH_VERSION {

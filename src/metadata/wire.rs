@@ -183,7 +183,7 @@ impl Command {
         }
     }
 
-    /// Decodes a command. `None` if the bytes are not one.
+    /// Decodes a command. `None` if the bytes are invalid.
     pub fn take(bytes: &mut Bytes<'_>) -> Option<Command> {
         Some(match bytes.u8()? {
             CREATE_TOPIC => Command::CreateTopic {
@@ -285,7 +285,7 @@ impl JoinRequest {
         });
     }
 
-    /// Decodes a request. `None` if the bytes are not one.
+    /// Decodes a request. `None` if the bytes are invalid.
     pub fn take(bytes: &mut Bytes<'_>) -> Option<JoinRequest> {
         Some(JoinRequest {
             node: bytes.option(Bytes::node)?,
@@ -296,7 +296,8 @@ impl JoinRequest {
     }
 }
 
-fn put_config(out: &mut Vec<u8>, (name, value): &(String, Option<String>)) {
+fn put_config(out: &mut Vec<u8>, config: &(String, Option<String>)) {
+    let (name, value) = config;
     put_text(out, name);
     put_option(out, value.as_deref(), put_text);
 }
@@ -444,7 +445,7 @@ impl NodeFile {
         }
     }
 
-    /// Decodes the settings. `None` if the bytes are not such settings.
+    /// Decodes the settings. `None` if the bytes are invalid.
     pub fn take(bytes: &mut Bytes<'_>) -> Option<NodeFile> {
         let limit = |bytes: &mut Bytes<'_>| usize::try_from(bytes.u64()?).ok();
         Some(NodeFile {
@@ -467,7 +468,7 @@ impl Refusal {
         put_bytes(out, self.message.as_bytes());
     }
 
-    /// Decodes a refusal. `None` if the bytes are not one.
+    /// Decodes a refusal. `None` if the bytes are invalid.
     pub fn take(bytes: &mut Bytes<'_>) -> Option<Refusal> {
         let code = ErrorCode::from_i16(bytes.i16()?);
         Some(Refusal::new(code, bytes.text()?))

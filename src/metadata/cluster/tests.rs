@@ -284,8 +284,7 @@ fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
     absorb(&mut replaced, joined);
     fence(&mut replaced, 2, false);
     for mut image in [image, replaced] {
-        let elected =
-            reassignments::elect(&image, (TOPIC, 0), reassignments::Election::Unclean).unwrap();
+        let elected = reassignments::elect(&image, KEY, reassignments::Election::Unclean).unwrap();
         absorb(&mut image, elected);
         assert!(is_led(&image));
         assert_eq!(state(&image).3, [0]);

@@ -4,7 +4,8 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::{Change, Decide, Image, NodeFile, NodeId, Refusal, members};
 
-/// Makes a voter an observer. It may get a vote again by itself. Only the controller asks for this.
+/// Makes a voter an observer, which the controller may promote again later. Only the controller
+/// sends this command.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DropVote {
     /// The node.
@@ -17,6 +18,7 @@ impl Decide for DropVote {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let mut changes = members::set_vote(image, self.node, false)?;
+        // `set_vote` also marks the node as one that must not vote. Leave that mark out.
         changes.retain(|change| !matches!(change, Change::BrokerConfigsSet { .. }));
         Ok(changes)
     }

@@ -9,8 +9,9 @@ use crate::tables::core_moves;
 use crate::tables::node_disks::DiskState;
 use crate::{Change, Decide, Destination, Image, NodeFile, NodeId, Refusal};
 
-/// Leaves the other replicas and their moves alone. The replica keeps its core if that has a lane
-/// on the disk. Its present disk ends a move.
+/// Moves one replica to another data directory, and leaves the other replicas alone. The replica
+/// keeps its core if that core has a lane on the disk. Naming the replica's present disk cancels a
+/// running move.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MoveToDisk {
     /// The partition.
@@ -18,7 +19,7 @@ pub struct MoveToDisk {
     pub key: PartitionKey,
     /// The node of the replica.
     pub node: NodeId,
-    /// One of its data directories.
+    /// One of that node's data directories.
     pub path: String,
 }
 
@@ -41,6 +42,7 @@ impl Decide for MoveToDisk {
         }
         let cores = image.registration(*node).map_or(1, |it| it.cores.max(1));
         let goal = image.core_move(*key, *node).map_or(lane, |(to, _)| to);
+        // Prefer the core that the replica has or moves to, and then its present lane.
         let rank = |other: u16| (other % cores != goal % cores, other != lane);
         let Some(best) = disks.lanes_on(at).map(rank).min() else {
             return refused(ErrorCode::PolicyViolation, "has no lane on that disk");
@@ -51,7 +53,7 @@ impl Decide for MoveToDisk {
         };
         let mut changes = Vec::new();
         let wanted = [(*node, Some(&destination))];
-        core_moves::redirect(image, (*key, place), wanted, &mut changes)?;
+        core_moves::redirect(image, *key, place, wanted, &mut changes)?;
         Ok(changes)
     }
 }

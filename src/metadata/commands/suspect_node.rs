@@ -30,8 +30,8 @@ impl Decide for SuspectNode {
             let place = place.without_lost(self.node, image)?;
             Some(Change::PartitionChanged { id, index, place })
         });
-        // The session of the last start may still run. Leaders would then add the replicas again,
-        // by what that start has reported.
+        // The previous start of the node may still be unfenced. Leaders would then add the replicas
+        // to their ISRs again, based on what that start has reported.
         let fence = image.serves(self.node).then_some(Change::NodeFenced {
             node: self.node,
             is_fenced: true,

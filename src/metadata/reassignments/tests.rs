@@ -6,7 +6,10 @@ use super::*;
 use crate::{Delta, NodeFile, Registration};
 
 const TOPIC: TopicId = TopicId([1; 16]);
-const PLACE: (TopicId, i32) = (TOPIC, 0);
+const KEY: PartitionKey = PartitionKey {
+    topic: TOPIC,
+    index: 0,
+};
 
 fn absorb(image: &mut Image, changes: Vec<Change>) {
     image.absorb(&Delta {
@@ -52,7 +55,7 @@ fn to(nodes: &[u16]) -> Vec<Destination> {
 
 /// The replicas, the ISR, the leader and its epoch, and whether the partition moves.
 fn state(image: &Image) -> (Vec<u16>, Vec<u16>, (u16, i32), bool) {
-    let place = find(image, TOPIC, 0).unwrap();
+    let place = existing_place(image, KEY).unwrap();
     let numbers = |nodes: &mut dyn Iterator<Item = NodeId>| nodes.map(|node| node.0).collect();
     (
         numbers(&mut place.replicas.iter().map(|replica| replica.node)),
@@ -73,13 +76,13 @@ fn hand_over(image: &mut Image, nodes: &[u16]) {
 }
 
 fn request(image: &mut Image, nodes: &[u16], hands_over: bool) {
-    let place = find(image, TOPIC, 0).unwrap();
+    let place = existing_place(image, KEY).unwrap();
     let place = PartitionPlace {
         in_sync: nodes.iter().map(|node| NodeId(*node)).collect(),
         partition_epoch: place.partition_epoch + 1,
         ..place.clone()
     };
-    let changes = with_in_sync(image, PLACE, place, hands_over);
+    let changes = with_in_sync(image, KEY, place, hands_over);
     absorb(image, changes);
 }
 
@@ -87,13 +90,13 @@ fn request(image: &mut Image, nodes: &[u16], hands_over: bool) {
 fn old_replicas_stay_until_the_new_ones_are_in_sync() {
     // Proves each step of a reassignment to other nodes, with its end and the new leader.
     let mut image = cluster("t", &[0, 1]);
-    let started = start(&image, PLACE, &to(&[2, 1])).unwrap();
+    let started = start(&image, KEY, &to(&[2, 1])).unwrap();
     absorb(&mut image, started);
     assert_eq!(state(&image), (vec![2, 1, 0], vec![0, 1], (0, 0), true));
     let reassignment = image.reassignment(TOPIC, 0).unwrap();
     let adding: Vec<NodeId> = reassignment.adding().collect();
     let removing: Vec<NodeId> = reassignment
-        .removing(find(&image, TOPIC, 0).unwrap())
+        .removing(existing_place(&image, KEY).unwrap())
         .collect();
     assert_eq!((adding, removing), (vec![NodeId(2)], vec![NodeId(0)]));
     in_sync(&mut image, &[0]);
@@ -105,10 +108,10 @@ fn old_replicas_stay_until_the_new_ones_are_in_sync() {
     in_sync(&mut image, &[1, 2]);
     assert_eq!(state(&image), (vec![2, 1], vec![1, 2], (2, 2), false));
     // Another order of the same replicas needs no record to be moved.
-    let swapped = start(&image, PLACE, &to(&[1, 2])).unwrap();
+    let swapped = start(&image, KEY, &to(&[1, 2])).unwrap();
     absorb(&mut image, swapped);
     assert_eq!(state(&image), (vec![1, 2], vec![1, 2], (2, 2), false));
-    assert_eq!(start(&image, PLACE, &to(&[1, 2])), Ok(Vec::new()));
+    assert_eq!(start(&image, KEY, &to(&[1, 2])), Ok(Vec::new()));
 }
 
 /// The nodes start again with a release that knows these versions.
@@ -145,7 +148,7 @@ fn a_reassignment_waits_only_for_added_replicas_and_the_minimum() {
         let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), least.to_owned())]);
         let id = TOPIC;
         absorb(&mut image, vec![Change::TopicConfigsSet { id, configs }]);
-        let started = start(&image, PLACE, &to(target)).unwrap();
+        let started = start(&image, KEY, &to(target)).unwrap();
         absorb(&mut image, started);
         in_sync(&mut image, set);
         let (replicas, _, _, goes_on) = state(&image);
@@ -160,7 +163,7 @@ fn a_stricter_leader_or_an_older_node_makes_a_reassignment_wait() {
     // Node 1 is behind, and node 3 replaces node 2.
     let mut image = cluster("t", &[0, 1, 2]);
     install(&mut image, 0..4, 2);
-    let started = start(&image, PLACE, &to(&[0, 1, 3])).unwrap();
+    let started = start(&image, KEY, &to(&[0, 1, 3])).unwrap();
     absorb(&mut image, started);
     in_sync(&mut image, &[0, 2, 3]);
     let unneeded = |image: &Image, in_sync_min| {
@@ -183,16 +186,16 @@ fn a_reassignment_can_change_or_be_cancelled() {
     // Proves that what was begun is taken back, and that a partition never loses the replicas
     // that it had before. Each removed replica begins a leader epoch.
     let mut image = cluster("t", &[0]);
-    assert!(cancel(&image, TOPIC, 0).is_err());
+    assert!(cancel(&image, KEY).is_err());
     for (target, replicas, epoch) in [(2, vec![2, 0], 0), (3, vec![3, 0], 1)] {
-        let started = start(&image, PLACE, &to(&[target])).unwrap();
+        let started = start(&image, KEY, &to(&[target])).unwrap();
         absorb(&mut image, started);
         assert_eq!(state(&image), (replicas, vec![0], (0, epoch), true));
     }
-    let cancelled = cancel(&image, TOPIC, 0).unwrap();
+    let cancelled = cancel(&image, KEY).unwrap();
     absorb(&mut image, cancelled);
     assert_eq!(state(&image), (vec![0], vec![0], (0, 2), false));
-    let started = start(&image, PLACE, &to(&[3])).unwrap();
+    let started = start(&image, KEY, &to(&[3])).unwrap();
     absorb(&mut image, started);
     absorb(&mut image, vec![Change::TopicDeleted { id: TOPIC }]);
     assert_eq!(image.reassignment(TOPIC, 0), None);
@@ -203,7 +206,7 @@ fn only_the_leader_takes_a_replica_out_of_the_isr() {
     // Proves it for a reassignment that only removes the leader, and for the replica that a
     // cancelled reassignment has added. The cancellation does not wait for node 1.
     let mut image = cluster("t", &[0, 1]);
-    let started = start(&image, PLACE, &to(&[1])).unwrap();
+    let started = start(&image, KEY, &to(&[1])).unwrap();
     absorb(&mut image, started);
     assert_eq!(state(&image), (vec![1, 0], vec![0, 1], (0, 0), true));
     hand_over(&mut image, &[0, 1]);
@@ -212,12 +215,12 @@ fn only_the_leader_takes_a_replica_out_of_the_isr() {
     assert_eq!(state(&image), (vec![1], vec![1], (1, 2), false));
 
     let mut image = cluster("t", &[0, 1]);
-    let started = start(&image, PLACE, &to(&[2, 3])).unwrap();
+    let started = start(&image, KEY, &to(&[2, 3])).unwrap();
     absorb(&mut image, started);
     in_sync(&mut image, &[0, 2]);
-    let elected = elect(&image, PLACE, Election::Preferred).unwrap();
+    let elected = elect(&image, KEY, Election::Preferred).unwrap();
     absorb(&mut image, elected);
-    let cancelled = cancel(&image, TOPIC, 0).unwrap();
+    let cancelled = cancel(&image, KEY).unwrap();
     absorb(&mut image, cancelled);
     hand_over(&mut image, &[0, 2]);
     assert_eq!(state(&image), (vec![0, 1, 2, 3], vec![0, 2], (0, 2), true));
@@ -229,12 +232,12 @@ fn only_the_leader_takes_a_replica_out_of_the_isr() {
 fn a_cancellation_elects_from_the_front_of_the_isr() {
     // Node 0 is at the back, as after a start with a torn tail.
     let mut image = cluster("t", &[0, 1]);
-    let started = start(&image, PLACE, &to(&[2, 3])).unwrap();
+    let started = start(&image, KEY, &to(&[2, 3])).unwrap();
     absorb(&mut image, started);
     in_sync(&mut image, &[2, 1, 0]);
-    let elected = elect(&image, PLACE, Election::Preferred).unwrap();
+    let elected = elect(&image, KEY, Election::Preferred).unwrap();
     absorb(&mut image, elected);
-    let cancelled = cancel(&image, TOPIC, 0).unwrap();
+    let cancelled = cancel(&image, KEY).unwrap();
     absorb(&mut image, cancelled);
     // The set also stays the same if the controller refuses a replica that wants to join.
     in_sync(&mut image, &[2, 1, 0]);
@@ -252,10 +255,10 @@ fn a_cancelled_reassignment_keeps_a_replica_that_the_minimum_needs() {
         &mut image,
         vec![Change::TopicConfigsSet { id: TOPIC, configs }],
     );
-    let started = start(&image, PLACE, &to(&[2, 3])).unwrap();
+    let started = start(&image, KEY, &to(&[2, 3])).unwrap();
     absorb(&mut image, started);
     in_sync(&mut image, &[0, 1, 2]);
-    let cancelled = cancel(&image, TOPIC, 0).unwrap();
+    let cancelled = cancel(&image, KEY).unwrap();
     absorb(&mut image, cancelled);
     for (set, expected) in [(&[0, 2][..], &[][..]), (&[0, 1, 2], &[2, 3])] {
         in_sync(&mut image, set);
@@ -276,7 +279,7 @@ fn balancing_does_not_undo_a_reassignment() {
         &mut image,
         vec![Change::BrokerConfigsSet { scope, configs }],
     );
-    let started = start(&image, PLACE, &to(&[1])).unwrap();
+    let started = start(&image, KEY, &to(&[1])).unwrap();
     absorb(&mut image, started);
     let file = NodeFile {
         node: NodeId(0),
@@ -295,10 +298,10 @@ fn impossible_destinations_are_refused() {
         (to(&[2, 2]), "more than once"),
         (to(&[9]), "no such node"),
     ] {
-        let refusal = start(&image, PLACE, &destinations).unwrap_err();
+        let refusal = start(&image, KEY, &destinations).unwrap_err();
         assert!(refusal.message.contains(part), "{refusal}");
     }
-    let unknown = start(&image, (TOPIC, 1), &to(&[0])).unwrap_err();
+    let unknown = start(&image, PartitionKey { index: 1, ..KEY }, &to(&[0])).unwrap_err();
     assert_eq!(unknown.code, ErrorCode::UnknownTopicOrPartition);
 }
 
@@ -333,7 +336,7 @@ fn an_unclean_election_prefers_the_front_of_the_isr() {
     let node = NodeId(0);
     let is_fenced = true;
     absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
-    let place = find(&image, TOPIC, 0).unwrap();
+    let place = existing_place(&image, KEY).unwrap();
     assert_eq!(any_leader(&image, place), Some(NodeId(2)));
 }
 
@@ -359,7 +362,7 @@ fn maintenance_chooses_among_replicas_that_may_all_lack_records() {
                 vec![Change::BrokerConfigsSet { scope, configs }],
             );
         }
-        let leader = any_leader(&image, find(&image, TOPIC, 0).unwrap());
+        let leader = any_leader(&image, existing_place(&image, KEY).unwrap());
         assert_eq!(leader, Some(NodeId(expected)), "{set:?} {resting:?}");
     }
 }
@@ -392,7 +395,7 @@ fn leaders_are_elected_on_request() {
             let is_fenced = true;
             absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
         }
-        let elected = elect(&image, PLACE, election).map_err(|refusal| refusal.code);
+        let elected = elect(&image, KEY, election).map_err(|refusal| refusal.code);
         let elected = elected.map(|changes| {
             absorb(&mut image, changes);
             let (_, in_sync, (leader, _), _) = state(&image);
@@ -402,15 +405,15 @@ fn leaders_are_elected_on_request() {
     }
     // Another node leads, and the preferred one is in sync again, or not.
     let mut image = cluster("t", &[1, 0]);
-    let swapped = start(&image, PLACE, &to(&[0, 1])).unwrap();
+    let swapped = start(&image, KEY, &to(&[0, 1])).unwrap();
     absorb(&mut image, swapped);
-    let elected = elect(&image, PLACE, Election::Preferred).unwrap();
+    let elected = elect(&image, KEY, Election::Preferred).unwrap();
     absorb(&mut image, elected);
     assert_eq!(state(&image).2, (0, 1));
     let mut image = cluster("t", &[1, 0]);
-    let swapped = start(&image, PLACE, &to(&[0, 1])).unwrap();
+    let swapped = start(&image, KEY, &to(&[0, 1])).unwrap();
     absorb(&mut image, swapped);
     in_sync(&mut image, &[1]);
-    let refused = elect(&image, PLACE, Election::Preferred).unwrap_err();
+    let refused = elect(&image, KEY, Election::Preferred).unwrap_err();
     assert_eq!(refused.code, PreferredLeaderNotAvailable);
 }

@@ -9,10 +9,10 @@ use streambus_proto::error_code::ErrorCode;
 use crate::derived::{AsPlain, Plain};
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most ACLs. Each core holds all of them, at about 500 bytes each.
+/// The maximum number of ACLs. Each core holds all of them, at about 500 bytes each.
 pub const ACLS_MAX: usize = 250_000;
 
-/// The ACL that is its key exists.
+/// Says that an ACL exists. The ACL itself is the record's key.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AclExists;
 
@@ -36,7 +36,8 @@ impl Plain for Acl {
         )
     }
 
-    fn from_form((codes, [name, principal, host]): Self::Form) -> Acl {
+    fn from_form(form: Self::Form) -> Acl {
+        let (codes, [name, principal, host]) = form;
         Acl {
             resource_type: ResourceType::from_code(codes[0]),
             pattern: PatternType::from_code(codes[1]),
@@ -49,7 +50,7 @@ impl Plain for Acl {
     }
 }
 
-/// Adds all of these ACLs, or none. Those that exist stay as they are.
+/// Adds all of these ACLs, or none. ACLs that exist already stay as they are.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CreateAcls {
     /// The ACLs.

@@ -11,10 +11,11 @@ use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 /// Kafka's name of the quota.
 pub const ADDRESS_QUOTA_KEY: &str = "connection_creation_rate";
 
-/// By the canonical text of an address. `None` is the default for each other address.
+/// The quota of an IP address. The key is the canonical text of the address, or `None` for the
+/// default of all other addresses.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AddressQuota {
-    /// Above zero.
+    /// The rate of new connections. Above zero.
     pub connections_per_second: u32,
 }
 
@@ -25,7 +26,11 @@ impl Record for AddressQuota {
 impl AddressQuota {
     /// The quota that applies to an address.
     pub fn of(image: &Image, canonical: impl Display) -> Option<AddressQuota> {
-        let table = Some(image.table::<Self>()).filter(|table| !table.is_empty())?;
+        let table = image.table::<Self>();
+        if table.is_empty() {
+            // The common case needs no text of the address.
+            return None;
+        }
         let own = table.get(&Some(canonical.to_string()));
         own.or(table.get(&None)).copied()
     }
@@ -36,7 +41,7 @@ impl AddressQuota {
 pub struct AlterAddressQuota {
     /// The key of the record.
     pub address: Option<String>,
-    /// `None` removes it.
+    /// The new quota. `None` removes the quota.
     pub quota: Option<AddressQuota>,
 }
 

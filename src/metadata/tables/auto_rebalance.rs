@@ -12,11 +12,12 @@ use crate::{
 /// The state of the automatic rebalance. There is at most one such record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AutoRebalance {
-    /// Whether it runs if no setting says so. A cluster that was upgraded behaves as it always did.
+    /// Whether the rebalance runs if no setting decides that. This is `false` in a cluster that was
+    /// created before the feature, so that an upgrade does not change its behaviour.
     pub is_default: bool,
-    /// Whether a node has joined or has got lanes, and the cluster is not even yet.
+    /// Whether a node has joined or has gained lanes, and the cluster is not balanced yet.
     pub is_due: bool,
-    /// The partitions that it moves now. Their new replicas are throttled.
+    /// The partitions that the rebalance is moving. Their new replicas are throttled.
     #[rkyv(with = AsPlain)]
     pub moving: Vec<(TopicId, i32)>,
 }
@@ -31,7 +32,8 @@ impl Image {
         self.table::<AutoRebalance>().get(&())
     }
 
-    /// What the registration of a node means for the rebalance, in a cluster of `version`.
+    /// The change of the record that the `new` registration of a node causes, in a cluster of
+    /// `version`. A rebalance becomes due if the node is new, or has more usable lanes than before.
     pub fn rebalance_for(&self, node: NodeId, new: &Registration, version: u8) -> Option<Change> {
         let has_idle_cores =
             |old: &Registration| version >= THIRD_VERSION && new.lanes.min(new.cores) > old.lanes;
@@ -48,7 +50,7 @@ impl Image {
     }
 }
 
-/// Records how far the automatic rebalance is. Only the controller asks for this.
+/// Records the progress of the automatic rebalance. Only the controller sends this command.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NoteRebalance {
     /// See [`AutoRebalance::is_due`].

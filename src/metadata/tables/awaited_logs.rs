@@ -1,9 +1,13 @@
 //! What follows a crash of replicas that have acknowledged unsynced records (`write.caching`).
 //!
-//! Such a replica stops being complete. If it was the last complete one, the partition has no
-//! leader until every replica has reported its log. The last one reports first: it has all records
-//! that had to be synced, such as those of transactions. The longest log that extends this one
-//! leads. That election is recorded as unclean, because no disk may have the last records.
+//! A replica that has crashed is no longer complete. If it was the last complete replica:
+//!
+//! 1. The partition has no leader until every replica has reported the end of its log.
+//! 2. The last complete replica reports first. Its log is the reference, because it has all records
+//!    that had to be synced, such as those of transactions.
+//! 3. The replica with the longest log that extends the reference becomes the leader.
+//!
+//! That election is recorded as unclean, because the last records may be on no disk.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -21,24 +25,25 @@ use crate::{
 /// A partition that waits for the logs of its replicas, by topic and partition.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AwaitedLogs {
-    /// The leader epoch of the wait. In a later one, only an operator elects a leader.
+    /// The leader epoch in which the partition waits. If the epoch changes, the wait ends, and only
+    /// an operator can elect a leader.
     pub leader_epoch: i32,
-    /// At most one for each replica. The first is that of the last complete one.
+    /// The reports, at most one for each replica. The first is the reference log.
     pub logs: Vec<ReportedLog>,
 }
 
 /// The durable end of a replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReportedLog {
-    /// Its node.
+    /// The replica's node.
     pub node: NodeId,
-    /// The start of that node. After another one, the disk may have other records.
+    /// The node's broker epoch. After a restart the report is void: the disk may have changed.
     pub broker_epoch: u64,
-    /// The leader epoch of its last record.
+    /// The leader epoch of the last record.
     pub last_epoch: Option<i32>,
     /// The offset after that record.
     pub end: i64,
-    /// If it extends the first log: the broker epoch of that report.
+    /// If this log extends the reference log: the broker epoch in the reference's report.
     pub extends: Option<u64>,
 }
 
@@ -51,7 +56,7 @@ impl Record for AwaitedLogs {
 }
 
 impl AwaitedLogs {
-    /// The wait of a partition, and its place.
+    /// The running wait of a partition, and the partition's place.
     pub fn of(image: &Image, key: PartitionKey) -> Option<(&AwaitedLogs, &PartitionPlace)> {
         let awaited = image.table::<Self>().get(&(key.topic, key.index))?;
         let place = image.topic_by_id(key.topic)?.partition(key.index)?;
@@ -68,13 +73,13 @@ impl AwaitedLogs {
 
     /// What a node has reported since its latest start.
     pub fn log_of(&self, image: &Image, node: NodeId) -> Option<&ReportedLog> {
-        let start = (node, image.registration(node)?.broker_epoch);
+        let broker_epoch = image.registration(node)?.broker_epoch;
         self.logs
             .iter()
-            .find(|log| (log.node, log.broker_epoch) == start)
+            .find(|log| log.node == node && log.broker_epoch == broker_epoch)
     }
 
-    /// The replica that leads, once all have reported.
+    /// The node to elect. `None` until all replicas have reported.
     fn winner(&self, image: &Image, place: &PartitionPlace) -> Option<NodeId> {
         if planted::on("elect-without-all-logs") {
             return Some(place.leader);
@@ -90,8 +95,9 @@ impl AwaitedLogs {
     }
 }
 
-/// A node has crashed while it cached these topics. It says so after its registration, which voids
-/// its earlier reports to leaders, and before its first heartbeat.
+/// A node reports that it crashed while it cached records of these topics. The node sends this
+/// after its registration, which voids what it has reported to leaders, and before its first
+/// heartbeat.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct LoseCache {
     /// The node.
@@ -175,20 +181,23 @@ impl LogReport {
             && image.registration(log.node)?.broker_epoch == log.broker_epoch
             && place.lane_on(log.node).is_some()
             && awaited.log_of(image, log.node).is_none();
-        let mut awaited = is_news.then(|| awaited.clone())?;
+        if !is_news {
+            return None;
+        }
+        let mut awaited = awaited.clone();
         if log.node == place.leader {
-            // The others were compared with what it had before its restart.
+            // This is a new reference. The other logs were compared with the one before a restart.
             awaited.logs.clear();
         } else {
-            let first = awaited.log_of(image, place.leader)?.broker_epoch;
-            if log.extends.is_some_and(|compared| compared != first) {
+            let reference = awaited.log_of(image, place.leader)?.broker_epoch;
+            if log.extends.is_some_and(|compared| compared != reference) {
                 return None;
             }
             awaited.logs.retain(|other| other.node != log.node);
         }
         awaited.logs.push(log);
         Some(match awaited.winner(image, place) {
-            // The record of the unclean election replaces this one.
+            // `apply` adds the record of the unclean election, and removes `AwaitedLogs`.
             Some(leader) => Change::PartitionChanged {
                 id,
                 index,

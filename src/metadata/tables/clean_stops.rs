@@ -9,7 +9,7 @@ use crate::{Change, Image, NodeFile, NodeId, Record, SECOND_VERSION};
 /// A node has asked to be fenced, and has not served since.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CleanStop {
-    /// The start that ended.
+    /// The broker epoch with which the node has stopped.
     pub broker_epoch: u64,
 }
 
@@ -28,11 +28,14 @@ impl Image {
     }
 }
 
-/// What changes when a node goes out of service or comes back. `sender` is the node that asks for
-/// it. The controller never fences its own node for silence.
+/// Records a clean stop when a node is fenced, or removes the record when it is unfenced.
+///
+/// A stop is clean if the node itself is the `sender` of the command. That test also holds for the
+/// controller's node, because the controller never fences its own node for missed heartbeats.
 pub(crate) fn with_fence(
     image: &Image,
-    (node, broker_epoch): (NodeId, u64),
+    node: NodeId,
+    broker_epoch: u64,
     is_fenced: bool,
     sender: &NodeFile,
 ) -> Option<Change> {

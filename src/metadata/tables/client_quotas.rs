@@ -5,7 +5,7 @@ use streambus_proto::error_code::ErrorCode;
 
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most entities with quotas. Each core holds all of them.
+/// The maximum number of entities with quotas. Each core holds all of them.
 pub const CLIENT_QUOTAS_MAX: usize = 100_000;
 
 /// Kafka's names of the quotas, in the order of [`ClientQuota::values`].
@@ -19,11 +19,11 @@ pub const CLIENT_QUOTA_KEYS: [&str; 4] = [
 /// How an entity names the user, or the client id.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Archive, Serialize, Deserialize)]
 pub enum EntityName {
-    /// It does not.
+    /// The entity has no such part.
     Absent,
-    /// Any that has no quota of its own.
+    /// Kafka's `<default>`: any name that has no quota of its own.
     Default,
-    /// This one.
+    /// Exactly this name.
     Exact(String),
 }
 
@@ -50,13 +50,13 @@ impl Record for ClientQuota {
 }
 
 impl ClientQuota {
-    /// The quota with this place in [`CLIENT_QUOTA_KEYS`].
+    /// The quota with this position in [`CLIENT_QUOTA_KEYS`].
     pub fn value(&self, key: usize) -> Option<f64> {
         self.values[key].map(f64::from_bits)
     }
 }
 
-/// Changes the quotas of one entity. An entity without any is removed.
+/// Changes the quotas of one entity. An entity without quotas is removed.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterClientQuota {
     /// The entity.
@@ -76,7 +76,11 @@ impl Decide for AlterClientQuota {
         let mut quota = before.cloned().unwrap_or_default();
         let edits = self.set.values.into_iter().zip(self.removed);
         for (value, (set, is_removed)) in quota.values.iter_mut().zip(edits) {
-            *value = set.or(*value).filter(|_| !is_removed);
+            if is_removed {
+                *value = None;
+            } else if set.is_some() {
+                *value = set;
+            }
         }
         if quota == ClientQuota::default() {
             let removal = before.map(|_| Change::remove::<ClientQuota>(self.entity.clone()));

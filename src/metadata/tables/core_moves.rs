@@ -1,4 +1,4 @@
-//! Replicas that move to another lane of their node: that of another core or disk.
+//! Replicas that move to another lane of their node, on another core or disk.
 //!
 //! The node copies the log from one lane to the other. So a move needs no other node, and the
 //! partition never has fewer replicas. It has these stages:
@@ -7,11 +7,12 @@
 //! 2. [`MoveStage::HandingOver`]: the replica takes no records, and the copy gets the last ones.
 //! 3. Once the copy is durable, it becomes the replica. The old lane is [`MoveStage::Dropping`].
 //!
-//! A node has each stage on its disk before its cores act on it. So after a crash, the old lane
-//! takes no record that the new one could lack. The handover begins and ends with a leader epoch.
+//! A node stores each stage on its disk before its cores act on that stage. So after a crash, the
+//! old lane takes no record that the new one could lack. The leader epoch increases when the
+//! handover begins, and again when it ends.
 //!
-//! A replica that can't be copied changes its lane at once, and its leader fills it. The node keeps
-//! the old log until that is done, and may go back to it for an unclean election.
+//! A replica that can't be copied changes its lane at once, and fetches from its leader. The node
+//! keeps the old log until the replica has caught up, and may return to it for an unclean election.
 
 use std::ops::RangeInclusive;
 
@@ -31,24 +32,26 @@ use crate::{
 /// A partition, a node with a replica of it, and another lane of that node.
 pub type OtherLane = (PartitionKey, NodeId, u16);
 
-/// What a lane has of a partition whose replica is on another lane. Of the lanes of one replica, at
+/// The state of a lane that a replica moves to, or has left. Of all such lanes of one replica, at
 /// most one is not [`MoveStage::Dropping`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct CoreMove {
     /// How far the move is.
     pub stage: MoveStage,
-    /// The delta that began the stage. A late request names an earlier one, and is refused.
+    /// The index of the delta that began the stage. A late request names an earlier index, and is
+    /// refused.
     pub since: MetadataIndex,
 }
 
-/// See the module.
+/// The stages of a move. The module's documentation explains them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum MoveStage {
     /// The lane gets the records of the replica.
     Copying,
-    /// The replica stands still until the lane has all of them.
+    /// The replica takes no new records until the lane has all present ones.
     HandingOver,
-    /// What the lane has is of an earlier assignment, even if the replica is there again.
+    /// The lane's log is left from an earlier assignment and must be dropped, even if the replica
+    /// is assigned to the lane again.
     Dropping,
 }
 
@@ -77,7 +80,7 @@ impl Image {
         running.map(|(&(_, node, lane), record)| (Replica { node, lane }, *record))
     }
 
-    /// The lane that the replica on a node moves to.
+    /// The lane that the replica on `node` moves to, and the state of that move.
     pub fn core_move(&self, key: PartitionKey, node: NodeId) -> Option<(u16, CoreMove)> {
         let found = self.core_moves(key).find(|(to, _)| to.node == node);
         found.map(|(to, record)| (to.lane, record))
@@ -89,7 +92,8 @@ impl Image {
         reassignment.is_some_and(|it| it.adding().any(|new| new == node))
     }
 
-    /// Whether a log in this lane is of an earlier assignment, unless its node has just begun it.
+    /// Whether a log in this lane is left from an earlier assignment. The caller must exempt a log
+    /// that its node has just created.
     pub fn is_outdated(&self, lane: OtherLane) -> bool {
         let record = self.table::<CoreMove>().get(&lane);
         record.is_some_and(|record| record.stage == MoveStage::Dropping)
@@ -105,15 +109,15 @@ impl Image {
     }
 }
 
-/// A node has come to the end of a stage.
+/// A node reports that a stage of a move has ended.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AdvanceCoreMove {
-    /// The move.
+    /// The lane of the move.
     #[rkyv(with = AsPlain)]
     pub lane: OtherLane,
     /// See [`CoreMove::since`].
     pub since: MetadataIndex,
-    /// What follows.
+    /// Whether the stage has succeeded.
     pub step: MoveStep,
 }
 
@@ -122,13 +126,13 @@ pub struct AdvanceCoreMove {
 pub enum MoveStep {
     /// The next stage, or the end after the last one.
     Forward,
-    /// The stage has failed. A handover goes back to copying, and copying is given up.
+    /// The stage has failed. A failed handover returns to copying, and a failed copy ends the move.
     Back,
 }
 
 impl AdvanceCoreMove {
-    /// Asks that a replica goes back to a lane which has kept more of its records. No stage begins
-    /// at index 0, so earlier releases refuse this.
+    /// Asks to return a replica to a lane that has kept more of its records. The request names
+    /// index 0, at which no stage begins, so earlier releases refuse it.
     pub fn resume(lane: OtherLane) -> AdvanceCoreMove {
         AdvanceCoreMove {
             lane,
@@ -137,23 +141,27 @@ impl AdvanceCoreMove {
         }
     }
 
-    /// Only during the poll of an unclean election, which goes on.
-    fn resumed(&self, image: &Image) -> Option<Vec<Change>> {
+    /// Decides a request from [`Self::resume`]. `None` unless an unclean election is polling the
+    /// logs and the node has not answered yet. The poll stays open.
+    fn decide_resume(&self, image: &Image) -> Option<Vec<Change>> {
         let (key, node, lane) = self.lane;
         let (poll, place) = LogPoll::of(image, key)?;
         let may_change = place.lane_on(node)? != lane
             && !place.is_complete_on(node)
             && poll.log_of(image, node).is_none()
             && usize::from(lane) < image.lane_partitions(node).len();
-        let (mut poll, mut place) = may_change.then(|| (poll.clone(), place.touched()))?;
-        let ended = give_up(image, key, node, &mut place);
-        let marked = switch(image, self.lane, &mut place);
+        if !may_change {
+            return None;
+        }
+        let mut poll = poll.clone();
+        let mut place = place.touched();
+        let ended_move = give_up(image, key, node, &mut place);
+        let marked_lane = switch(image, self.lane, &mut place);
         poll.leader_epoch = place.leader_epoch.0;
-        let id = key.topic;
-        let index = key.index;
-        let placed = [Change::PartitionChanged { id, index, place }];
-        let changes = placed.into_iter().chain(ended);
-        Some(changes.chain([marked, Change::put(key, poll)]).collect())
+        let mut changes = vec![Change::partition_changed(key, place)];
+        changes.extend(ended_move);
+        changes.extend([marked_lane, Change::put(key, poll)]);
+        Some(changes)
     }
 }
 
@@ -162,8 +170,8 @@ impl Decide for AdvanceCoreMove {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         use MoveStage::{Copying, Dropping, HandingOver};
-        let is_resumed = *self == AdvanceCoreMove::resume(self.lane);
-        if let Some(changes) = is_resumed.then(|| self.resumed(image)).flatten() {
+        let is_resume = *self == AdvanceCoreMove::resume(self.lane);
+        if is_resume && let Some(changes) = self.decide_resume(image) {
             return Ok(changes);
         }
         let (key, node, lane) = self.lane;
@@ -196,9 +204,7 @@ impl Decide for AdvanceCoreMove {
                 edits.push(Change::remove::<CoreMove>(self.lane));
             }
         }
-        let id = key.topic;
-        let index = key.index;
-        edits.insert(0, Change::PartitionChanged { id, index, place });
+        edits.insert(0, Change::partition_changed(key, place));
         Ok(edits)
     }
 }
@@ -208,23 +214,27 @@ fn begin(image: &Image, lane: OtherLane, stage: MoveStage) -> Change {
     Change::put(lane, CoreMove { stage, since })
 }
 
-/// Gives a replica another lane without a copy. That lane may have an older log of the partition.
+/// Assigns a replica to another lane without a copy. That lane may still have an older log of the
+/// partition, so the returned change marks the lane as [`MoveStage::Dropping`].
 fn switch(image: &Image, to: OtherLane, place: &mut PartitionPlace) -> Change {
-    for replica in place.replicas.iter_mut().filter(|one| one.node == to.1) {
-        replica.lane = to.2;
+    let (_, node, lane) = to;
+    for replica in place.replicas.iter_mut().filter(|one| one.node == node) {
+        replica.lane = lane;
     }
     next_leader_epoch(place);
     begin(image, to, MoveStage::Dropping)
 }
 
-/// A partition without an ISR has no leader to stop, and its wait for logs ends with its epoch.
+/// Increases the leader epoch, unless the ISR is empty. Such a partition has no leader to stop, and
+/// a new epoch would end its wait for logs.
 pub(super) fn next_leader_epoch(place: &mut PartitionPlace) {
     if !place.in_sync.is_empty() {
         place.leader_epoch = LeaderEpoch(place.leader_epoch.0 + 1);
     }
 }
 
-/// Ends the move of the replica on a node, if there is one. `place` is the changed place.
+/// Cancels the move of the replica on `node`, if there is one. `place` is the partition's next
+/// place, which gets a new leader epoch if a handover was running.
 pub(crate) fn give_up(
     image: &Image,
     key: PartitionKey,
@@ -238,15 +248,18 @@ pub(crate) fn give_up(
     Some(begin(image, (key, node, to), MoveStage::Dropping))
 }
 
-/// Adds what brings present replicas to the lanes that are `wanted`. One without a destination
-/// gives up its move. `changes` are those of the same command so far.
+/// Starts, keeps or cancels moves, so that present replicas reach the `wanted` lanes. A replica
+/// without a destination cancels its move. `changes` has the command's changes so far, and this
+/// function adds its own.
 pub(crate) fn redirect<'a>(
     image: &Image,
-    (key, place): (PartitionKey, &PartitionPlace),
+    key: PartitionKey,
+    place: &PartitionPlace,
     wanted: impl IntoIterator<Item = (NodeId, Option<&'a Destination>)>,
     changes: &mut Vec<Change>,
 ) -> Result<(), Refusal> {
-    // Cores look at the moves of a partition when its place changes.
+    // Cores check the moves of a partition only when its place changes. So the edits need a
+    // `PartitionChanged`, which replaces the command's own if there is one.
     let (mut next, replaced) = match changes.first() {
         Some(Change::PartitionChanged { place, .. }) => (place.clone(), 0..1),
         _ => (place.touched(), 0..0),
@@ -270,17 +283,14 @@ pub(crate) fn redirect<'a>(
         }
     }
     if !edits.is_empty() {
-        let id = key.topic;
-        let index = key.index;
-        let place = next;
-        changes.splice(replaced, [Change::PartitionChanged { id, index, place }]);
+        changes.splice(replaced, [Change::partition_changed(key, next)]);
         changes.extend(edits);
     }
     Ok(())
 }
 
-/// Whether the replica in `lane` is given up, and its leader fills the other lane. That suits one
-/// whose disk has failed, and one that a reassignment has just added.
+/// Whether the replica should abandon its log in `lane`, and fetch everything from its leader into
+/// the lane `to`. That suits a replica whose disk has failed, or that a reassignment is adding.
 fn begins_empty(
     image: &Image,
     place: &PartitionPlace,
@@ -288,7 +298,7 @@ fn begins_empty(
     to: OtherLane,
 ) -> Result<bool, Refusal> {
     let (key, node, _) = to;
-    // Without an ISR, an unclean election may still need its records.
+    // Without a leader, an unclean election may still need the replica's records.
     let is_needed = place.is_complete_on(node) || !image.is_led(place);
     if image.lane_state(node, lane) != DiskState::Failed {
         let is_new = image.disks(node).is_some() && image.is_being_added(key, node);

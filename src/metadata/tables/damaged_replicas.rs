@@ -1,7 +1,8 @@
 //! Replicas with records that they can't read, and can't restore in place.
 //!
-//! Such a replica counts like one on a slow disk: it hands over, and leaves an ISR that can spare
-//! it. It gets into none while its record lasts. So its node may cut it and copy it again.
+//! A damaged replica counts like one on a slow disk: it hands over its leadership, and leaves an
+//! ISR that can spare it. It joins no ISR while it is marked as damaged. So its node may truncate
+//! the log and fetch it again.
 
 use std::ops::RangeInclusive;
 
@@ -12,10 +13,11 @@ use streambus_proto::partition::PartitionKey;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, MetadataIndex, NodeFile, NodeId, Record, Refusal};
 
-/// See the module. The key has the partition and the node.
+/// Marks a replica as damaged. The key has the partition and the node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DamagedReplica {
-    /// The delta that made the record. A late request names an earlier one, and is ignored.
+    /// The index of the delta that added the mark. A late request names an earlier index, and is
+    /// ignored.
     pub since: MetadataIndex,
 }
 
@@ -35,13 +37,13 @@ impl Image {
     }
 }
 
-/// A node has found a replica damaged, or wants it to count again.
+/// A node marks one of its replicas as damaged, or removes the mark.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReportDamage {
     /// The partition and the node.
     #[rkyv(with = AsPlain)]
     pub replica: (PartitionKey, NodeId),
-    /// The record that ends. `None` makes one.
+    /// The mark to remove. `None` adds a mark.
     pub ends: Option<DamagedReplica>,
 }
 
@@ -60,18 +62,15 @@ impl Decide for ReportDamage {
         }
         let mut changes = Vec::new();
         if !place.is_complete_on(node) && !place.in_sync.is_empty() {
-            // The leader must forget what the replica had before its cut.
-            let id = key.topic;
-            let index = key.index;
-            let place = place.led_by(place.leader);
-            changes.push(Change::PartitionChanged { id, index, place });
+            // A new leader epoch makes the leader forget the replica's end before its truncation.
+            changes.push(Change::partition_changed(key, place.led_by(place.leader)));
         }
         changes.push(Change::remove::<DamagedReplica>(self.replica));
         Ok(changes)
     }
 }
 
-/// Ends the records of the replicas that these changes remove from their nodes.
+/// Removes the marks of the replicas that these changes remove from their nodes.
 pub(crate) fn end_with_replicas(image: &Image, changes: &mut Vec<Change>) {
     let mut ended = Vec::new();
     for change in changes.iter() {

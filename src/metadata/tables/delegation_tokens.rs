@@ -1,43 +1,43 @@
-//! Delegation tokens (KIP-48), without their secrets. Commands bring the time, because rules have
-//! no clock.
+//! Delegation tokens (KIP-48), without their secrets. Each command includes the current time,
+//! because the rules have no clock.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
 
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most tokens. Each core holds all of them, and a command looks at each. One delta may
-/// remove them all, with 50 bytes each.
+/// The maximum number of tokens. Each core holds all of them, and a command scans them all. One
+/// delta may remove them all, with 50 bytes each.
 const TOKENS_MAX: usize = 10_000;
-/// The most tokens of a tenant.
+/// The maximum number of tokens of a tenant.
 const TENANT_TOKENS_MAX: usize = 2_000;
-/// The most tokens of an owner.
+/// The maximum number of tokens of an owner.
 const OWNER_TOKENS_MAX: usize = 1_000;
-/// The most expired tokens that a new one removes.
+/// The maximum number of expired tokens that the creation of a token removes.
 const PURGED_AT_ONCE: usize = 64;
-/// The most renewers of a token.
+/// The maximum number of renewers of a token.
 pub const RENEWERS_MAX: usize = 16;
-/// The most bytes of all names in a token.
+/// The maximum size of all names in a token.
 const NAME_BYTES_MAX: usize = 3_000;
 
-/// A token, by its id. Its names are those within its tenant. Times are milliseconds since 1970.
+/// A token, by its id. User names have no tenant prefix. Times are milliseconds since 1970.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DelegationToken {
     /// `None` for the default tenant.
     pub tenant: Option<String>,
-    /// The user that it logs in as.
+    /// The user that the token logs in as.
     pub owner: String,
-    /// Who created it.
+    /// The user who created the token.
     pub requester: String,
-    /// Who else may renew and expire it.
+    /// The other users who may renew and expire the token.
     pub renewers: Vec<String>,
-    /// The SHA-256 of its secret. Requests name a token only by that secret.
+    /// The SHA-256 of the token's secret. Requests name a token only by that secret.
     pub fingerprint: [u8; 32],
-    /// When it was created.
+    /// When the token was created.
     pub issued_ms: i64,
-    /// When it ends unless it is renewed.
+    /// When the token expires, unless it is renewed.
     pub expiry_ms: i64,
-    /// When it ends at the latest.
+    /// When the token expires at the latest.
     pub expiry_ms_max: i64,
 }
 
@@ -46,7 +46,7 @@ impl Record for DelegationToken {
 }
 
 impl DelegationToken {
-    /// The users who may renew, expire and describe it.
+    /// The users who may renew, expire and describe the token.
     pub fn holders(&self) -> impl Iterator<Item = &str> {
         [&self.owner, &self.requester]
             .into_iter()
@@ -54,12 +54,12 @@ impl DelegationToken {
             .map(String::as_str)
     }
 
-    /// Whether it has ended.
+    /// Whether the token has expired.
     pub fn has_expired(&self, now_ms: i64) -> bool {
         self.expiry_ms <= now_ms
     }
 
-    /// Its expiry if it gets this much time from now on.
+    /// The expiry after a renewal for `period_ms`.
     pub fn expiry_after(&self, now_ms: i64, period_ms: i64) -> i64 {
         now_ms.saturating_add(period_ms).min(self.expiry_ms_max)
     }
@@ -75,12 +75,15 @@ pub(super) fn revoke(
     selected.map(|(id, _)| Change::remove::<DelegationToken>(id.clone()))
 }
 
-/// Removes the tokens that the user with this stored name holds. It could read their secrets, and
-/// so could a later user of that name.
+/// Removes the tokens that the user with this stored name holds. That user could read their
+/// secrets, and so could a later user of the same name.
 pub(super) fn revoke_of_user(image: &Image, stored: &str) -> impl Iterator<Item = Change> {
-    let (tenant, name) = image.split_user(stored).unzip();
-    revoke(image, move |it| {
-        it.tenant.as_deref() == tenant && it.holders().any(|it| it == name.unwrap_or(stored))
+    let (tenant, name) = match image.split_user(stored) {
+        Some((tenant, name)) => (Some(tenant), name),
+        None => (None, stored),
+    };
+    revoke(image, move |token| {
+        token.tenant.as_deref() == tenant && token.holders().any(|holder| holder == name)
     })
 }
 
@@ -107,7 +110,10 @@ impl Decide for CreateToken {
             return Err(Refusal::new(ErrorCode::InvalidRequest, message));
         }
         let tenant_max = match &new.tenant {
-            Some(id) => image.lasting_tenant(id).map(|_| TENANT_TOKENS_MAX)?,
+            Some(id) => {
+                image.lasting_tenant(id)?;
+                TENANT_TOKENS_MAX
+            }
             None => TOKENS_MAX,
         };
         let scopes = [
@@ -115,12 +121,14 @@ impl Decide for CreateToken {
             ("tenant", tenant_max),
             ("cluster", TOKENS_MAX),
         ];
-        // The smallest scope that has both tokens.
-        let scope_of = |it: &DelegationToken| {
-            if it.tenant == new.tenant {
-                usize::from(it.owner != new.owner)
-            } else {
+        // The position in `scopes` of the smallest scope that has both `token` and the new token.
+        let scope_of = |token: &DelegationToken| {
+            if token.tenant != new.tenant {
                 2
+            } else if token.owner != new.owner {
+                1
+            } else {
+                0
             }
         };
         let mut live = [0; 3];
@@ -140,7 +148,8 @@ impl Decide for CreateToken {
                 return Err(Refusal::new(ErrorCode::PolicyViolation, message));
             }
         }
-        // The owner's go first, so that the limits also hold with expired tokens.
+        // The owner's expired tokens are removed first, then the tenant's. So each limit also holds
+        // for live and expired tokens together.
         let purged = expired.into_iter().flatten().take(PURGED_AT_ONCE);
         let purged = purged.cloned().map(Change::remove::<DelegationToken>);
         Ok(purged
@@ -154,11 +163,11 @@ impl Decide for CreateToken {
 pub struct SetTokenExpiry {
     /// The token's id.
     pub id: String,
-    /// Who asks, within the token's tenant.
+    /// The user who asks, without the tenant's prefix.
     pub user: String,
     /// The time of the request.
     pub now_ms: i64,
-    /// How long the token lasts from then on. A negative time removes it.
+    /// How long the token lasts from `now_ms` on. A negative period removes the token.
     pub period_ms: i64,
 }
 
@@ -166,9 +175,8 @@ impl Decide for SetTokenExpiry {
     const MAY_REPEAT: bool = false;
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
-        let (id, refuse) = (self.id.clone(), |code, message: &str| {
-            Err(Refusal::new(code, message))
-        });
+        let id = self.id.clone();
+        let refuse = |code, message: &str| Err(Refusal::new(code, message));
         match image.table::<DelegationToken>().get(&id) {
             None => refuse(
                 ErrorCode::DelegationTokenNotFound,

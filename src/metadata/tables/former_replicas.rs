@@ -1,9 +1,9 @@
 //! The logs that nodes keep although they are no longer replicas.
 //!
-//! The controller makes a record whenever a replica leaves its lane, so it also knows the former
-//! replicas of a node that is down. The node ends the record once the log has left its disk, and
-//! reports any log that has none. Unclean elections, removals of nodes and `DeleteRecords` read the
-//! records. A clean election never does, because a former replica is not in the partition's place.
+//! The controller adds a record whenever a replica leaves its lane, so it also knows the former
+//! replicas of a node that is down. The node has the record removed once it has deleted the log,
+//! and reports any log that has no record. Unclean elections, removals of nodes and `DeleteRecords`
+//! read the records. A clean election never does, because it considers only assigned replicas.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -26,16 +26,17 @@ use crate::{
     Refusal, SIXTH_VERSION, Topic,
 };
 
-/// See the module. A partition has at most one for each lane of the cluster.
+/// A log that a lane keeps after its replica has left. A partition has at most one former replica
+/// on each lane of the cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct FormerReplica {
-    /// The delta that made the record, or voided its answer. A late report names an earlier one,
-    /// and is ignored.
+    /// The index of the delta that added the record, or voided its answer. A late report names an
+    /// earlier index, and is ignored.
     pub since: MetadataIndex,
     /// A user has deleted the records before this offset.
     #[rkyv(with = AsPlain)]
     pub log_start: Offset,
-    /// What the log has, if its node has answered the partition's last poll.
+    /// Where the log ends, if its node has answered the partition's last poll.
     pub answer: Option<PolledLog>,
 }
 
@@ -73,7 +74,8 @@ impl Image {
         records.map(|(lane, record)| (*lane, record))
     }
 
-    /// Those that an unclean election can use: their node is in service, and their disk works.
+    /// The former replicas that an unclean election can use: their node is in service, and their
+    /// disk works.
     pub(crate) fn electable_former_replicas(
         &self,
         key: PartitionKey,
@@ -86,8 +88,8 @@ impl Image {
         })
     }
 
-    /// What these metadata prove about the records of a former replica. `settings` resolves those
-    /// of a topic.
+    /// What the metadata prove about other copies of a former replica's records. The proof decides
+    /// whether the node may delete the log. `settings` resolves the settings of a topic.
     pub fn former_replica_proof(
         &self,
         former: OtherLane,
@@ -138,8 +140,8 @@ impl Image {
     }
 }
 
-/// Adds the edits of former replicas that these changes cause. Each follows its cause, so that both
-/// stay in one piece of a large delta.
+/// Adds the edits of former replicas that these changes cause. Each edit directly follows its
+/// cause, so that both stay in one piece of a large delta.
 pub(crate) fn follow_changes(image: &Image, changes: Vec<Change>) -> Vec<Change> {
     if image.version() < SIXTH_VERSION {
         return changes;
@@ -174,12 +176,14 @@ fn caused_edits(image: &Image, change: &Change) -> Vec<Change> {
         .collect()
 }
 
+/// The edits for a partition's new `place`. A replica that has left its lane becomes a former one,
+/// and a former replica whose lane is assigned again stops being one.
 fn follow_place(image: &Image, key: PartitionKey, place: &PartitionPlace) -> Vec<Change> {
     let Some(before) = image.place(key).filter(|it| it.replicas != place.replicas) else {
         return Vec::new();
     };
     let left = before.replicas.iter().filter(|replica| {
-        // A handover has given another lane of the node all that the old lane has.
+        // After a handover, another lane of the node has every record of the old lane.
         let is_handed_over = before.in_sync.contains(&replica.node)
             && place.in_sync.contains(&replica.node)
             && image.replica_serves(before, replica.node);
@@ -206,7 +210,7 @@ pub struct FormerReport {
     /// The log.
     #[rkyv(with = AsPlain)]
     pub lane: OtherLane,
-    /// What its node has found.
+    /// What the node has found in the lane.
     pub state: FormerState,
 }
 
@@ -215,14 +219,15 @@ pub struct FormerReport {
 pub enum FormerState {
     /// A log without a record: one of an earlier cluster version, or of a restored disk.
     Unrecorded,
-    /// No log any more.
+    /// The node has deleted the log.
     Dropped(MetadataIndex),
-    /// A log that answers the open poll. Its node keeps the log until the poll is closed.
+    /// The log's answer to the open poll. The node keeps the log until the poll is closed.
     Polled(MetadataIndex, PolledLog),
 }
 
 impl FormerReport {
-    /// The report that a node owes for one of its lanes, if any. `log` is what the lane keeps.
+    /// The report that a node must send for one of its lanes, if any. `log` describes the former
+    /// replica that the lane has, if it has one.
     pub fn due(image: &Image, lane: OtherLane, log: Option<PolledLog>) -> Option<FormerReport> {
         let record = image.table::<FormerReplica>().get(&lane);
         let state = match (record, log) {
@@ -274,8 +279,8 @@ impl Decide for ReportFormerReplicas {
     }
 }
 
-/// A leader has deleted records on request. Former replicas delete them too, at the latest when
-/// their nodes return, and before they answer a poll.
+/// A leader has served `DeleteRecords`. Former replicas delete those records too: at the latest
+/// when their nodes return, and before they answer a poll.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TrimFormerReplicas {
     /// The partition.
@@ -293,7 +298,9 @@ impl TrimFormerReplicas {
     /// The command that a partition with this log start needs, if any.
     pub fn due(image: &Image, key: PartitionKey, log_start: Offset) -> Option<TrimFormerReplicas> {
         let mut records = image.former_replicas(key);
-        records.find(|(_, record)| record.log_start < log_start)?;
+        if !records.any(|(_, record)| record.log_start < log_start) {
+            return None;
+        }
         Some(TrimFormerReplicas {
             key,
             leader_epoch: image.place(key)?.leader_epoch,

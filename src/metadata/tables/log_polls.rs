@@ -1,6 +1,7 @@
-//! An unclean election first asks the replicas and the former replicas what they have.
+//! Before an unclean election, the controller polls the replicas and the former replicas for the
+//! ends of their logs, like Kafka's unclean recovery (KIP-966).
 //!
-//! The controller closes the poll once all that are in service have answered, or after a short
+//! The controller closes the poll once all replicas in service have answered, or after a short
 //! wait. The record stays, and says what the election has given up. Former replicas answer in
 //! [their own records](super::former_replicas).
 
@@ -27,34 +28,35 @@ use crate::{
 pub struct LogPoll {
     /// The leader epoch in which the partition had no leader.
     pub leader_epoch: i32,
-    /// `None` while the poll is open.
+    /// The node that was elected. `None` while the poll is open.
     pub winner: Option<NodeId>,
-    /// At most one for each replica.
+    /// The answers, at most one for each replica.
     pub logs: Vec<PolledLog>,
 }
 
-/// What a replica has.
+/// A replica's answer to a poll: where its log ends.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct PolledLog {
-    /// Its node.
+    /// The replica's node.
     pub node: NodeId,
-    /// The start of that node. After another one, the disk may have other records.
+    /// The node's broker epoch. After a restart the answer is void: the disk may have changed.
     pub broker_epoch: u64,
-    /// The leader epoch of its last intact record. `None` if it has never had one.
+    /// The leader epoch of the last intact record. `None` if the log has never had one.
     pub last_epoch: Option<i32>,
     /// The offset after that record.
     pub end: i64,
-    /// Whether a repair has left a hole there.
+    /// Whether a repair has left a hole at that offset.
     pub has_hole: bool,
 }
 
 impl PolledLog {
-    /// Whether its node has not restarted since.
+    /// Whether the node has not restarted since it answered.
     pub(super) fn is_current(&self, image: &Image) -> bool {
         let registration = image.registration(self.node);
         registration.is_some_and(|known| known.broker_epoch == self.broker_epoch)
     }
 
+    /// How far the log reaches, as a sort key: a later leader epoch beats a higher offset.
     fn reach(&self) -> (Option<i32>, i64) {
         (self.last_epoch, self.end)
     }
@@ -82,7 +84,7 @@ impl LogPoll {
         }
     }
 
-    /// The poll of a partition that still has no leader, and its place.
+    /// The open poll of a partition that still has no leader, and the partition's place.
     pub fn of(image: &Image, key: PartitionKey) -> Option<(&LogPoll, &PartitionPlace)> {
         let poll = image.table::<Self>().get(&key)?;
         let place = image.place(key)?;
@@ -113,16 +115,17 @@ impl LogPoll {
         })
     }
 
-    /// A damaged replica comes last, unless it has more intact records than each sound one.
+    /// The answer of the best replica in service. A damaged replica comes last, unless it has more
+    /// intact records than every undamaged one.
     fn best(&self, image: &Image, place: &PartitionPlace) -> Option<PolledLog> {
         let nodes = place.replicas.iter().map(|replica| replica.node);
         let serving = nodes.filter(|node| image.replica_serves(place, *node));
         let logs: Vec<_> = serving.filter_map(|it| self.log_of(image, it)).collect();
-        let sound = logs.iter().filter(|log| !log.is_damaged());
-        let sound = sound.map(|log| log.reach()).max();
+        let undamaged = logs.iter().filter(|log| !log.is_damaged());
+        let undamaged_reach = undamaged.map(|log| log.reach()).max();
         let best = logs.iter().min_by_key(|log| {
             (
-                log.is_damaged() && Some(log.reach()) <= sound,
+                log.is_damaged() && Some(log.reach()) <= undamaged_reach,
                 image.is_set(log.node, MAINTENANCE),
                 Reverse(log.reach()),
             )
@@ -130,7 +133,8 @@ impl LogPoll {
         best.map(|log| **log)
     }
 
-    /// What the last election of a partition has kept and given up. `None` while its poll is open.
+    /// A text for operators: what the last election of a partition has kept and given up. `None`
+    /// while the poll is open.
     pub fn account(image: &Image, key: PartitionKey) -> Option<String> {
         let poll = image.table::<Self>().get(&key)?;
         let place = image.place(key)?;
@@ -168,7 +172,8 @@ impl LogPoll {
 
 /// The former replica with the most intact records, if it has more than the `best` replica.
 ///
-/// Maintenance does not count here: it is how a decommissioned node came to have former replicas.
+/// Maintenance is ignored here, because a decommissioned node is in maintenance and has only former
+/// replicas.
 fn better_former(
     image: &Image,
     key: PartitionKey,
@@ -185,24 +190,22 @@ fn better_former(
         .max_by_key(|(_, log)| (log.reach(), !log.has_hole))
 }
 
-/// What gives a partition without a leader one. `None` if neither a replica nor a former replica is
-/// in service.
+/// Begins an unclean election: elects a complete replica at once, or else opens a poll. `None` if
+/// neither a replica nor a former replica is in service.
 pub(crate) fn elect(
     image: &Image,
     key: PartitionKey,
     place: &PartitionPlace,
 ) -> Option<Vec<Change>> {
     let Some(leader) = any_leader(image, place) else {
-        image.electable_former_replicas(key).next()?;
-        return Some(open_poll(image, key, place));
+        let has_former = image.electable_former_replicas(key).next().is_some();
+        return has_former.then(|| open_poll(image, key, place));
     };
     if image.lacks_members(place) {
         // No member in service is known to have all committed records.
-        let id = key.topic;
-        let index = key.index;
         let place = place.offline(leader);
         let poll = Change::put(key, LogPoll::new(&place));
-        return Some(vec![Change::PartitionChanged { id, index, place }, poll]);
+        return Some(vec![Change::partition_changed(key, place), poll]);
     }
     if planted::on("elect-uncleanly-without-a-poll")
         || image.version() < FOURTH_VERSION
@@ -219,13 +222,10 @@ fn open_poll(image: &Image, key: PartitionKey, place: &PartitionPlace) -> Vec<Ch
 }
 
 fn led_by(key: PartitionKey, place: &PartitionPlace, leader: NodeId) -> Change {
-    let id = key.topic;
-    let index = key.index;
-    let place = place.led_by(leader);
-    Change::PartitionChanged { id, index, place }
+    Change::partition_changed(key, place.led_by(leader))
 }
 
-/// Replicas say what they have. Outdated answers are ignored.
+/// Replicas report where their logs end. Outdated answers are ignored.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AnswerPolls {
     /// One for each partition.
@@ -250,17 +250,18 @@ impl Decide for AnswerPolls {
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let mut seen = BTreeSet::new();
         let answers = self.answers.iter().filter(|one| seen.insert(one.key));
-        let change = |&PollAnswer {
-                          key,
-                          leader_epoch,
-                          log,
-                      }| {
+        let change = |answer: &PollAnswer| {
+            let key = answer.key;
+            let log = answer.log;
             let (poll, place) = LogPoll::of(image, key)?;
-            let is_news = poll.leader_epoch == leader_epoch
+            let is_news = poll.leader_epoch == answer.leader_epoch
                 && log.is_current(image)
                 && place.lane_on(log.node).is_some()
                 && poll.log_of(image, log.node).is_none();
-            let mut poll = is_news.then(|| poll.clone())?;
+            if !is_news {
+                return None;
+            }
+            let mut poll = poll.clone();
             poll.logs.retain(|other| other.node != log.node);
             poll.logs.push(log);
             Some(Change::put(key, poll))

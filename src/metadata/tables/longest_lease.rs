@@ -10,12 +10,13 @@ use rkyv::{Archive, Deserialize, Serialize};
 
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal, SECOND_VERSION};
 
-/// The length without a record. It is the default session, so most clusters never write one.
+/// The length if there is no record. This is the default session timeout, so most clusters never
+/// write a record.
 const UNRECORDED_MS: u64 = 1_000;
 /// The key of the only record.
 const KEY: u8 = 0;
 
-/// The length of the longest lease. As a command, it replaces that length.
+/// The length of the longest lease. The type is both the record and the command that replaces it.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct LongestLease {
     length_ms: u64,

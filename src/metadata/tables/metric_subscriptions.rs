@@ -10,7 +10,7 @@ use crate::alteration::{Rules, altered};
 use crate::derived::AsPlain;
 use crate::{Alteration, Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// A core matches each push against all subscriptions.
+/// The maximum number of subscriptions. A core matches each push against all of them.
 const SUBSCRIPTIONS_MAX: usize = 100;
 const NAME_BYTES_MAX: usize = 249;
 /// The longest value of a setting: about sixty whole names of metrics.
@@ -28,8 +28,8 @@ impl Record for MetricSubscription {
     type Key = String;
 }
 
-/// Changes the settings of a subscription. One without settings does not exist. The sender checks
-/// the patterns.
+/// Changes the settings of a subscription. A subscription without settings is removed. The sender
+/// checks the patterns.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterSubscription {
     /// The key of the record.

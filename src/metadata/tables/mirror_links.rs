@@ -1,4 +1,4 @@
-//! Links to other clusters. The mirror service gives their options a meaning.
+//! Links to other clusters. Only the mirror service interprets their options.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
@@ -8,24 +8,24 @@ use super::mirror_topics::MirrorTopic;
 use super::users::SecretBytes;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most links. Each core holds all of them, 20 MiB at worst.
+/// The maximum number of links. Each core holds all of them, 20 MiB at worst.
 const LINKS_MAX: usize = 64;
 const NAME_BYTES_MAX: usize = 64;
-/// Room for a bundle of certificates.
+/// The maximum size of a link's options, with room for a bundle of certificates.
 pub const LINK_OPTIONS_BYTES_MAX: usize = 256 << 10;
-/// The most options of a link.
+/// The maximum number of options of a link.
 pub const LINK_OPTIONS_MAX: usize = 256;
-/// Room for a password and a private key.
+/// The maximum size of a link's secret, with room for a password and a private key.
 pub const LINK_SECRET_BYTES_MAX: usize = 64 << 10;
 
 /// A link, by name.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorLink {
-    /// The metadata index of its last change.
+    /// The metadata index of the link's last change.
     pub revision: i64,
     /// Names and values that may be shown.
     pub options: Vec<(String, String)>,
-    /// What only the service may read. Empty if there is none.
+    /// The credentials, which only the mirror service may read. Empty if there are none.
     pub secret: SecretBytes,
 }
 
@@ -38,11 +38,11 @@ impl Record for MirrorLink {
 pub struct AlterMirrorLink {
     /// The link's name.
     pub name: String,
-    /// The revision that it must have, or 0 if it must not exist.
+    /// The revision that the link must have, or 0 if it must not exist. `None` accepts any.
     pub expected_revision: Option<i64>,
-    /// Its options from now on. `None` deletes the link, and stops its mirrors.
+    /// The new options. `None` deletes the link, and stops its mirrors.
     pub options: Option<Vec<(String, String)>>,
-    /// Its secret from now on. `None` keeps the secret.
+    /// The new secret. `None` keeps the present one.
     pub secret: Option<SecretBytes>,
 }
 
@@ -54,7 +54,10 @@ impl AlterMirrorLink {
     pub fn check(&self) -> Result<(), Refusal> {
         let is_allowed = |c: char| c.is_ascii_alphanumeric() || "._-".contains(c);
         let options = self.options.as_deref().unwrap_or_default();
-        let bytes: usize = options.iter().map(|one| one.0.len() + one.1.len()).sum();
+        let bytes: usize = options
+            .iter()
+            .map(|(name, value)| name.len() + value.len())
+            .sum();
         let secret_bytes = self.secret.as_ref().map_or(0, |secret| secret.0.len());
         let is_sized = (1..=NAME_BYTES_MAX).contains(&self.name.len());
         let message = if !is_sized || !self.name.chars().all(is_allowed) {
@@ -91,8 +94,8 @@ impl Decide for AlterMirrorLink {
         let name = &self.name;
         let links = image.table::<MirrorLink>();
         let before = links.get(name);
-        let is_needed = self.options.is_none() || self.expected_revision > Some(0);
-        if before.is_none() && is_needed {
+        let must_exist = self.options.is_none() || self.expected_revision > Some(0);
+        if before.is_none() && must_exist {
             let message = format!("there is no link {name}");
             return Err(Refusal::new(ErrorCode::ResourceNotFound, message));
         }

@@ -1,8 +1,8 @@
 //! What lets a failover take a mirror back to its last whole cut, which no transaction crosses.
 //!
-//! While a link runs, it raises the **floor** of each partition to that cut. Replicas neither
-//! compact nor upload the records above the floor, so those can still be removed. A failover stops
-//! the topic, saves these records, and plans a **rewind**. The switch then carries it out.
+//! A running link raises the **floor** of each partition to that cut. Replicas neither compact nor
+//! upload the records above the floor, so those records can still be truncated. A failover stops
+//! the topic, saves those records, and plans a **rewind**. The switch then carries the rewind out.
 //!
 //! The rewind stays recorded, so that the switch need not wait for a replica that is away. When
 //! that replica returns, it learns here that it may remove committed records.
@@ -19,7 +19,7 @@ use super::mirror_topics::MirrorTopic;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal, SIXTH_VERSION};
 
-/// See the module.
+/// The floor of a mirrored partition, and its planned or begun rewind.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorRewind {
     /// No rewind goes below this offset.
@@ -54,7 +54,7 @@ impl MirrorRewind {
         planned.offset.map(|_| Change::put(key, begun))
     }
 
-    /// Drops the plans of a topic that mirrors again.
+    /// Drops the planned rewinds of a topic that mirrors again. The floors stay.
     pub(super) fn cancel(image: &Image, topic: TopicId) -> impl Iterator<Item = Change> {
         let all = image.table::<MirrorRewind>().range(partitions_of(topic));
         let planned = all.filter(|(_, record)| record.offset.is_some());
@@ -81,7 +81,8 @@ impl Record for ClaimsStart {
     }
 }
 
-/// Removes the records of a topic whose log gets the offsets and epochs of another cluster.
+/// Removes the rewinds and claim starts of a topic whose log is about to get the offsets and epochs
+/// of another cluster.
 pub(super) fn forget(image: &Image, topic: TopicId) -> impl Iterator<Item = Change> {
     let rewinds = image.table::<MirrorRewind>().range(partitions_of(topic));
     let claims = image.table::<ClaimsStart>().range(partitions_of(topic));
@@ -93,14 +94,14 @@ impl Image {
     /// The offset from which a failover may still remove records. `None` if it removes none.
     pub fn rewind_floor(&self, key: PartitionKey) -> Option<Offset> {
         let topic = self.table::<MirrorTopic>().get(&key.topic)?;
-        // A label with a colon is a restore's.
-        let is_of_link = topic.state().is_mirror() && !topic.source.link.contains(':');
+        let is_of_link = topic.state().is_mirror() && !topic.source.is_label();
         let record = self.table::<MirrorRewind>().get(&key);
         let floor = Offset(record.map_or(0, |record| record.floor));
         (is_of_link && self.version() >= SIXTH_VERSION).then_some(floor)
     }
 
-    /// A rewind that has begun: the records from this offset on go if their leader epoch is lower.
+    /// The offset and the leader epoch of a rewind that has begun. Replicas remove the records from
+    /// that offset on whose leader epoch is lower.
     pub fn rewind(&self, key: PartitionKey) -> Option<(Offset, LeaderEpoch)> {
         let record = self.table::<MirrorRewind>().get(&key)?;
         Some((Offset(record.offset?), LeaderEpoch(record.leader_epoch?)))
@@ -113,9 +114,9 @@ pub struct PrepareRewind {
     /// The topic.
     #[rkyv(with = AsPlain)]
     pub id: TopicId,
-    /// Whether the offsets are floors.
+    /// Whether the offsets are new floors. If not, they are the offsets to rewind to.
     pub is_floor: bool,
-    /// By partition. A negative one raises no floor, or plans no rewind.
+    /// One offset for each partition. A negative offset raises no floor, or plans no rewind.
     pub offsets: Vec<i64>,
 }
 

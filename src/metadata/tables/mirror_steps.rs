@@ -13,15 +13,17 @@ use super::mirror_topics::MirrorTopic;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, NodeFile, PartitionPlace, Record, Refusal};
 
-/// The highest leader epoch of a source. It leaves a billion elections to this cluster.
+/// The highest leader epoch of a source. The rest of the range leaves this cluster a billion
+/// elections.
 pub const SOURCE_EPOCH_MAX: i32 = 1 << 30;
-/// A new leader epoch makes followers compare their logs. So one serves several of the source.
+/// How far the leader epoch is raised above the source's. Each new epoch makes followers compare
+/// their logs, so one raise should cover several elections in the source.
 const EPOCH_HEADROOM: i32 = 8;
-/// The same for producer ids: a thousand of Kafka's blocks.
+/// How many producer ids are skipped beyond the source's highest: a thousand of Kafka's blocks.
 const PRODUCER_HEADROOM: i64 = 1_000_000;
-/// No source uses up the producer ids of this cluster.
+/// Producer ids are skipped only below this id, so that no source can use them all up.
 const SKIPPED_PRODUCERS_END: i64 = 1 << 60;
-/// The aborted transactions that a fork lists.
+/// The maximum number of aborted transactions that a fork lists.
 pub const FORK_ABORTS_MAX: usize = 32;
 
 /// Where a partition left its source.
@@ -35,20 +37,20 @@ pub struct Fork {
     pub leader_epoch: Option<LeaderEpoch>,
     /// The number of transactions that the switch aborted.
     pub aborted_count: u32,
-    /// The first of them, each with its first offset.
+    /// The first aborted transactions: each producer, and the transaction's first offset.
     #[rkyv(with = AsPlain)]
     pub aborted: Vec<(ProducerId, Offset)>,
 }
 
-/// How far a partition is in the last switch or cut of its topic, by topic and partition. A
-/// partition that is cut, or was added later, has no step.
+/// The progress of a partition in the last switch or cut of its topic. A partition has no step once
+/// its cut is complete, or if it was added later.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum MirrorStep {
-    /// It becomes writable. Its mirrored batches have leader epochs below this one.
+    /// The partition is becoming writable. Its mirrored batches have leader epochs below this one.
     Switching(#[rkyv(with = AsPlain)] LeaderEpoch),
-    /// It has switched.
+    /// The partition has switched.
     Forked(Fork),
-    /// Its replicas remove the records from this offset on.
+    /// The replicas are truncating their logs at this offset.
     Cutting(#[rkyv(with = AsPlain)] Offset),
 }
 
@@ -73,12 +75,12 @@ impl MirrorStep {
     }
 }
 
-/// Producer ids that this cluster never gives out, because mirrored batches have some of them.
+/// Producer ids that this cluster never assigns, because mirrored batches have some of them.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SkippedProducerIds {
-    /// The first.
+    /// The first skipped id.
     pub first: i64,
-    /// The one after the last.
+    /// The id after the last skipped one.
     pub end: i64,
 }
 
@@ -87,8 +89,9 @@ impl Record for SkippedProducerIds {
 }
 
 impl SkippedProducerIds {
-    /// Whether a mirror may store producer ids from `first` to `last` without [`PrepareMirror`].
-    pub fn allows(image: &Image, id: TopicId, (first, last): (i64, i64)) -> bool {
+    /// Whether a mirror may store batches with these producer ids without [`PrepareMirror`].
+    pub fn allows(image: &Image, id: TopicId, producer_ids: RangeInclusive<i64>) -> bool {
+        let (first, last) = producer_ids.into_inner();
         let topic = image.table::<MirrorTopic>().get(&id);
         let skipped = image.table::<SkippedProducerIds>().get(&());
         topic.is_some_and(|topic| topic.shares_producer_ids)
@@ -96,8 +99,9 @@ impl SkippedProducerIds {
     }
 }
 
+/// The change that gives a partition this leader epoch, and the next partition epoch.
 pub(super) fn with_epoch(
-    (id, index): (TopicId, i32),
+    key: PartitionKey,
     place: &PartitionPlace,
     leader_epoch: LeaderEpoch,
 ) -> Change {
@@ -106,33 +110,40 @@ pub(super) fn with_epoch(
         partition_epoch: place.partition_epoch + 1,
         ..place.clone()
     };
-    Change::PartitionChanged { id, index, place }
+    Change::partition_changed(key, place)
 }
 
 /// Makes room for batches of the source, before a leader appends them.
 ///
-/// Followers and Java's consumers reject a leader epoch above that of the partition. And a local
-/// producer with the id of a mirrored one would have its batches taken for duplicates. So those ids
-/// are never given out, or else the switch must reset the topic's producers.
+/// Followers and Java's consumers reject a batch whose leader epoch is above the partition's. So
+/// the controller raises the partition's epoch.
+///
+/// The batches of a local producer with the id of a mirrored one would be taken for duplicates. So
+/// the controller skips those ids. If it has assigned some already, the switch must reset the
+/// topic's producers instead.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct PrepareMirror {
     /// The topic.
     #[rkyv(with = AsPlain)]
     pub id: TopicId,
-    /// Partitions in ascending order, each with the highest leader epoch of its batches.
+    /// Partition indexes in ascending order, each with the highest leader epoch of its batches.
     pub epochs: Vec<(i32, i32)>,
     /// The lowest and the highest producer id of the batches.
     pub producers: Option<(i64, i64)>,
 }
 
 impl PrepareMirror {
-    fn for_producers(&self, image: &Image, record: &MirrorTopic) -> Vec<Change> {
-        let lacking = |ids: &(i64, i64)| !SkippedProducerIds::allows(image, self.id, *ids);
-        let Some((lowest, highest)) = self.producers.filter(lacking) else {
+    /// Skips the producer ids of the batches, or else marks the topic as sharing ids.
+    fn reserve_producer_ids(&self, image: &Image, record: &MirrorTopic) -> Vec<Change> {
+        let Some((lowest, highest)) = self.producers else {
             return Vec::new();
         };
+        if SkippedProducerIds::allows(image, self.id, lowest..=highest) {
+            return Vec::new();
+        }
         let next = image.next_producer_id();
         let skipped = image.table::<SkippedProducerIds>().get(&());
+        // The skipped range can grow only if no id was assigned after it.
         let continued = skipped.filter(|skipped| skipped.end == next);
         let first = continued.map_or(next, |skipped| skipped.first);
         if lowest < first || !(next..SKIPPED_PRODUCERS_END).contains(&highest) {
@@ -163,15 +174,19 @@ impl Decide for PrepareMirror {
         let (Some(record), Some(topic)) = (record, image.topic_by_id(self.id)) else {
             return Ok(Vec::new());
         };
-        let mut changes = self.for_producers(image, record);
-        let mut last = -1;
+        let mut changes = self.reserve_producer_ids(image, record);
+        let mut last_index = -1;
         for &(index, epoch) in &self.epochs {
-            if let Some(place) = topic.partition(index).filter(|_| index > last)
+            if let Some(place) = topic.partition(index).filter(|_| index > last_index)
                 && (place.leader_epoch.0 + 1..=SOURCE_EPOCH_MAX).contains(&epoch)
             {
                 let raised = LeaderEpoch(epoch + EPOCH_HEADROOM);
-                changes.push(with_epoch((self.id, index), place, raised));
-                last = index;
+                let key = PartitionKey {
+                    topic: self.id,
+                    index,
+                };
+                changes.push(with_epoch(key, place, raised));
+                last_index = index;
             }
         }
         Ok(changes)
@@ -181,16 +196,16 @@ impl Decide for PrepareMirror {
 /// A partition whose leader has completed its step.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SettledPartition {
-    /// Its index.
+    /// The partition's index.
     pub index: i32,
-    /// The epoch of that leader. The report is void in any other.
+    /// The epoch of that leader. In any other leader epoch, the report is ignored.
     #[rkyv(with = AsPlain)]
     pub leader_epoch: LeaderEpoch,
     /// The result of a switch. `None` after a cut.
     pub fork: Option<Fork>,
 }
 
-/// Records completed steps. With the last one, a topic becomes writable or mirrors again.
+/// Records completed steps. After the last step, the topic becomes writable or mirrors again.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SettleMirror {
     /// The topic.
@@ -211,16 +226,17 @@ impl Decide for SettleMirror {
             return Ok(Vec::new());
         };
         let mut changes = Vec::new();
-        let mut last = -1;
+        let mut last_index = -1;
         for one in &self.partitions {
             let index = one.index;
-            let place = topic.partition(one.index);
-            if index <= last || place.is_none_or(|place| place.leader_epoch != one.leader_epoch) {
+            let place = topic.partition(index);
+            let is_current = place.is_some_and(|place| place.leader_epoch == one.leader_epoch);
+            if index <= last_index || !is_current {
                 continue;
             }
-            last = index;
+            last_index = index;
             let key = PartitionKey { topic: id, index };
-            // A copy on its way to another core may still have the end of the log.
+            // A copy on its way to another core may still have the truncated records.
             let is_moving = || image.table::<CoreMove>().keys().any(|lane| lane.0 == key);
             match (MirrorStep::of(image, key), &one.fork) {
                 (Some(MirrorStep::Switching(_)), Some(fork)) => {
@@ -234,6 +250,7 @@ impl Decide for SettleMirror {
         }
         let steps = MirrorStep::all(image, id);
         let open = steps.filter(|(_, step)| !matches!(step, MirrorStep::Forked(_)));
+        // Each change so far completes one open step.
         if open.count() == changes.len() {
             let settled = match record.state() {
                 MirrorState::Switching => record.in_state(MirrorState::Writable, ""),

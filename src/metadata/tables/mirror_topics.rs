@@ -1,7 +1,7 @@
 //! The state of topics that take part in a mirror. [`streambus_proto::mirror`] has the states.
 //!
 //! An action that changes who may write also begins a new leader epoch in each partition. So a
-//! leader that does not know of it can commit nothing.
+//! leader that has not seen the action can commit nothing.
 
 use std::ops::RangeInclusive;
 
@@ -23,17 +23,17 @@ use crate::{
     Change, Decide, Image, Layout, NodeFile, Record, Refusal, SIXTH_VERSION, Topic, topic_name,
 };
 
-/// The longest reason, label or cluster id. Each topic may have them.
+/// The longest reason, label or cluster id. The record of every topic may hold such texts.
 pub const MIRROR_TEXT_BYTES_MAX: usize = 1_024;
 
 /// Where the records of a mirror come from.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorSource {
-    /// The name of a link, or a label with a colon.
+    /// The name of a link. For a restore, this is a label, which contains a colon.
     pub link: String,
     /// The id of the source's cluster.
     pub cluster: String,
-    /// The id of the topic there.
+    /// The id of the topic in the source's cluster.
     #[rkyv(with = AsPlain)]
     pub topic: TopicId,
 }
@@ -60,13 +60,13 @@ impl MirrorSource {
 /// A topic that is or was a mirror, or is read-only, by its id.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct MirrorTopic {
-    /// The number of its [`MirrorState`].
+    /// The number of the topic's [`MirrorState`].
     pub state: i8,
-    /// Its last source. Empty if it never was a mirror.
+    /// The topic's last source. Empty if the topic never was a mirror.
     pub source: MirrorSource,
-    /// Why it is stopped or read-only.
+    /// Why the topic is stopped or read-only.
     pub reason: String,
-    /// Whether its batches may have producer ids that this cluster gives out too.
+    /// Whether the topic's batches may have producer ids that this cluster assigns too.
     pub shares_producer_ids: bool,
 }
 
@@ -79,12 +79,12 @@ impl Record for MirrorTopic {
 }
 
 impl MirrorTopic {
-    /// What the topic accepts.
+    /// The topic's state. An unknown number counts as `Stopped`.
     pub fn state(&self) -> MirrorState {
         MirrorState::from_code(self.state).unwrap_or(Stopped)
     }
 
-    /// The state of a topic. An ordinary one is writable.
+    /// The state of any topic. A topic without a record is writable.
     pub fn state_of(image: &Image, id: TopicId) -> MirrorState {
         let topic = image.table::<MirrorTopic>().get(&id);
         topic.map_or(Writable, MirrorTopic::state)
@@ -117,16 +117,16 @@ impl MirrorTopic {
 pub struct CreateMirror {
     /// The topic's name.
     pub name: String,
-    /// Its id in this cluster.
+    /// The topic's id in this cluster.
     #[rkyv(with = AsPlain)]
     pub id: TopicId,
-    /// Its source.
+    /// Where the records come from.
     pub source: MirrorSource,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partitions: i32,
     /// -1 means `default.replication.factor`.
     pub replication_factor: i16,
-    /// Its settings.
+    /// The topic's settings.
     pub configs: Vec<(String, Option<String>)>,
 }
 
@@ -161,7 +161,7 @@ pub enum MirrorTransition {
     Pause,
     /// To `Stopped`, for this reason.
     Stop(String),
-    /// To `Switching`, with leader epochs of at least this.
+    /// To `Switching`. The value is the lowest leader epoch that the partitions may get.
     Switch(i32),
     /// To `ReadOnly`, for this reason.
     Freeze(String),
@@ -194,11 +194,11 @@ impl Decide for AlterMirror {
         let ordinary = MirrorTopic::new(Writable, MirrorSource::default());
         let before = image.table::<MirrorTopic>().get(&id).unwrap_or(&ordinary);
         let was_mirror = !before.source.link.is_empty();
-        let to = |state, reason: &str| vec![Change::put(id, before.in_state(state, reason))];
+        let set_state = |state, reason: &str| vec![Change::put(id, before.in_state(state, reason))];
         Ok(match (&self.transition, before.state()) {
             (Resume, Mirroring)
             | (Pause, Paused | Stopped)
-            // The first reason is the cause.
+            // Keep the first reason, which names the cause.
             | (Stop(_), Stopped)
             | (Switch(_), Switching)
             | (Freeze(_), ReadOnly)
@@ -206,18 +206,18 @@ impl Decide for AlterMirror {
             (Switch(_), Writable | ReadOnly) if was_mirror => Vec::new(),
             (Resume, Paused | Stopped) => {
                 before.source.require(image)?;
-                let mut changes = to(Mirroring, "");
+                let mut changes = set_state(Mirroring, "");
                 changes.extend(MirrorRewind::cancel(image, id));
                 changes
             }
-            (Pause, Mirroring) => to(Paused, ""),
-            (Stop(reason), Mirroring | Paused) => to(Stopped, reason),
+            (Pause, Mirroring) => set_state(Paused, ""),
+            (Stop(reason), Mirroring | Paused) => set_state(Stopped, reason),
             (Switch(epoch_min), Mirroring | Paused | Stopped) => {
                 let records = |key, leader_epoch| {
                     let rewind = MirrorRewind::begin(image, key, leader_epoch);
                     rewind.into_iter().chain([step(key, MirrorStep::Switching(leader_epoch))])
                 };
-                [to(Switching, ""), new_epochs(topic, *epoch_min, records)?].concat()
+                [set_state(Switching, ""), new_epochs(topic, *epoch_min, records)?].concat()
             }
             (Freeze(reason), Writable) => {
                 let has_claims =
@@ -225,9 +225,9 @@ impl Decide for AlterMirror {
                 let records = |key, leader_epoch| {
                     has_claims.then(|| Change::put(key, ClaimsStart(leader_epoch)))
                 };
-                [to(ReadOnly, reason), new_epochs(topic, 0, records)?].concat()
+                [set_state(ReadOnly, reason), new_epochs(topic, 0, records)?].concat()
             }
-            (Unfreeze, ReadOnly) if was_mirror => to(Writable, ""),
+            (Unfreeze, ReadOnly) if was_mirror => set_state(Writable, ""),
             (Unfreeze, ReadOnly) => vec![Change::remove::<MirrorTopic>(id)],
             (Cut(source, offsets), Paused | Stopped | Writable | ReadOnly | Cutting) => {
                 cut(image, topic, source, offsets)?
@@ -237,6 +237,7 @@ impl Decide for AlterMirror {
     }
 }
 
+/// Begins to truncate each partition at its offset, so that the topic can then mirror `source`.
 fn cut(
     image: &Image,
     topic: &Topic,
@@ -253,7 +254,7 @@ fn cut(
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
     let record = MirrorTopic {
-        // What stays of the log may have been produced here.
+        // The records that remain may have been produced in this cluster.
         shares_producer_ids: true,
         ..MirrorTopic::new(Cutting, source.clone())
     };
@@ -269,7 +270,8 @@ fn step(key: PartitionKey, step: MirrorStep) -> Change {
     Change::put((key.topic, key.index), step)
 }
 
-/// Begins a leader epoch in each partition, and adds what `records` returns for it.
+/// Begins a new leader epoch of at least `epoch_min` in each partition. What `records` returns for
+/// a partition and its new epoch follows the change of that partition.
 fn new_epochs<R: IntoIterator<Item = Change>>(
     topic: &Topic,
     epoch_min: i32,
@@ -282,11 +284,11 @@ fn new_epochs<R: IntoIterator<Item = Change>>(
     let mut changes = Vec::new();
     for (index, place) in (0..).zip(topic.partitions.iter()) {
         let epoch = LeaderEpoch(epoch_min.max(place.leader_epoch.0 + 1));
-        changes.push(with_epoch((topic.id, index), place, epoch));
         let key = PartitionKey {
             topic: topic.id,
             index,
         };
+        changes.push(with_epoch(key, place, epoch));
         changes.extend(records(key, epoch));
     }
     Ok(changes)

@@ -18,7 +18,7 @@ use crate::{
     Refusal, places, successors,
 };
 
-/// The most disks and lanes of a node.
+/// The maximum number of disks of a node, and of its lanes.
 const DISKS_MAX: usize = 256;
 /// Linux takes no longer path.
 const PATH_BYTES_MAX: usize = 4_096;
@@ -26,33 +26,33 @@ const PATH_BYTES_MAX: usize = 4_096;
 /// The data directories of a node, as it has last reported them.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeDisks {
-    /// The start that has reported them.
+    /// The node's broker epoch at the time of the report.
     pub broker_epoch: u64,
-    /// The first has the metadata.
+    /// The disks. The first one holds the metadata log.
     pub disks: Vec<ReportedDisk>,
-    /// For each lane, the position of its disk.
+    /// For each lane, the position of its disk in `disks`.
     pub lanes: Vec<u8>,
 }
 
 /// One data directory.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReportedDisk {
-    /// As the node's settings name it.
+    /// The directory, as the node's settings name it.
     pub path: String,
-    /// How well it works.
+    /// How well the disk works.
     pub state: DiskState,
 }
 
 /// How well a disk works.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum DiskState {
-    /// It takes all work.
+    /// The disk takes all work.
     Sound,
-    /// It is much slower than another disk of its node.
+    /// The disk is much slower than another disk of its node.
     Slow,
-    /// It refuses records, or did so a short time ago.
+    /// The disk has no space for records, or had none a short time ago.
     Full,
-    /// Its lanes are offline.
+    /// The disk has failed, and its lanes are offline.
     Failed,
 }
 
@@ -67,7 +67,7 @@ impl DiskState {
         }
     }
 
-    /// How much work its replicas should get.
+    /// How much work the replicas on such a disk should get.
     pub fn availability(self) -> NodeAvailability {
         match self {
             DiskState::Sound => NodeAvailability::Full,
@@ -124,7 +124,8 @@ impl Image {
         self.table::<NodeDisks>().get(&node)
     }
 
-    /// The state of a lane's disk. A node with one disk has its own state instead.
+    /// The state of a lane's disk. Always `Sound` on a node with one disk, where
+    /// [`Image::availability`] reflects the disk.
     pub fn lane_state(&self, node: NodeId, lane: u16) -> DiskState {
         let disk = self.disks(node).and_then(|disks| disks.of_lane(lane));
         disk.map_or(DiskState::Sound, |disk| disk.state)
@@ -188,7 +189,7 @@ pub(crate) fn check_cordoned(image: &Image, node: NodeId, list: &str) -> Result<
 pub struct ReportDisks {
     /// The node.
     pub node: NodeId,
-    /// What it has.
+    /// The node's disks.
     pub disks: NodeDisks,
 }
 
@@ -204,13 +205,13 @@ impl Decide for ReportDisks {
         }
         let registered = image.registration(node).map(|it| it.broker_epoch);
         if registered != Some(disks.broker_epoch) {
-            // The later start reports by itself.
+            // The node has restarted since, and will report again.
             return Ok(Vec::new());
         }
         let before = image.disks(node);
         let same_start = before.filter(|before| before.broker_epoch == disks.broker_epoch);
         let earlier = same_start.iter().flat_map(|before| &before.disks);
-        // An older report may come late.
+        // An older report may arrive late, and must not bring a failed disk back.
         for (disk, earlier) in disks.disks.iter_mut().zip(earlier) {
             if earlier.state == DiskState::Failed {
                 disk.state = DiskState::Failed;
@@ -224,7 +225,7 @@ impl Decide for ReportDisks {
             let topic = topic.id;
             let has_failed = |lane| disks.has_failed(lane);
             let key = PartitionKey { topic, index };
-            changes.extend(without_failed(image, (key, place), node, has_failed));
+            changes.extend(without_failed(image, key, place, node, has_failed));
         }
         Ok(successors::spread(image, changes))
     }
@@ -234,26 +235,28 @@ impl Decide for ReportDisks {
 /// last complete replica stays, and its partition waits for the disk.
 fn without_failed(
     image: &Image,
-    (key, place): (PartitionKey, &PartitionPlace),
+    key: PartitionKey,
+    place: &PartitionPlace,
     node: NodeId,
     has_failed: impl Fn(u16) -> bool,
 ) -> Vec<Change> {
     let is_lost = place.lane_on(node).is_some_and(&has_failed);
-    let mut next = is_lost.then(|| place.without_lost(node, image)).flatten();
+    let mut next = None;
+    if is_lost {
+        next = place.without_lost(node, image);
+    }
     if planted::on("keep-a-failed-disk-in-sync") {
         next = None;
     }
-    let moving = image.core_move(key, node);
-    let ended = moving
-        .filter(|(to, _)| is_lost || has_failed(*to))
-        .map(|_| {
-            let place = next.get_or_insert_with(|| place.touched());
-            core_moves::give_up(image, key, node, place)
-        });
-    let id = key.topic;
-    let index = key.index;
-    let changed = next.map(|place| Change::PartitionChanged { id, index, place });
-    changed.into_iter().chain(ended.flatten()).collect()
+    let mut ended_move = None;
+    if let Some((to, _)) = image.core_move(key, node)
+        && (is_lost || has_failed(to))
+    {
+        let next = next.get_or_insert_with(|| place.touched());
+        ended_move = core_moves::give_up(image, key, node, next);
+    }
+    let changed = next.map(|place| Change::partition_changed(key, place));
+    changed.into_iter().chain(ended_move).collect()
 }
 
 #[cfg(test)]

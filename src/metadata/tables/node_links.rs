@@ -1,8 +1,10 @@
 //! Links between nodes that are broken, although both nodes reach the controller.
 //!
-//! A link counts as broken only if both of its nodes say so. The controller then **avoids** as few
-//! nodes as it takes to have an end of each such link. Those lead nothing that another replica can.
-//! So all leaders and coordinators reach each other.
+//! A link counts as broken only if both of its nodes report that. The controller then **avoids** a
+//! small set of nodes that includes one end of each broken link. An avoided node leads nothing that
+//! another replica can lead. So all leaders and coordinators reach each other.
+//!
+//! For example, if A reaches neither B nor C, the controller avoids A, and not B and C.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -15,12 +17,12 @@ use crate::{Change, Decide, Image, NodeFile, NodeId, Record, Refusal};
 #[cfg(test)]
 mod tests;
 
-/// What a node has last reported. One that reaches all others has no record.
+/// What a node has last reported. A node that reaches all others has no record.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct NodeLinks {
-    /// The nodes that do not answer it, in order.
+    /// The nodes that do not answer this node, sorted.
     pub unreached: Vec<NodeId>,
-    /// Whether the controller has chosen it as the end of its broken links.
+    /// Whether the controller has chosen to avoid this node.
     pub is_avoided: bool,
 }
 
@@ -58,7 +60,7 @@ impl Image {
     }
 }
 
-/// A node says whom it does not reach.
+/// A node reports the nodes that it does not reach.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ReportLinks {
     /// The node.
@@ -75,16 +77,18 @@ impl Decide for ReportLinks {
         let unreached: BTreeSet<NodeId> = self.unreached.iter().copied().filter(is_other).collect();
         let before = image.table::<NodeLinks>();
         let mut changes = Vec::new();
-        let mut all: BTreeMap<NodeId, Vec<NodeId>> = { before.iter() }
-            .map(|(node, links)| (*node, links.unreached.clone()))
-            .collect();
+        let mut all = BTreeMap::new();
+        for (node, links) in before {
+            all.insert(*node, links.unreached.clone());
+        }
         if unreached.is_empty() || image.registration(self.node).is_none() {
-            let had_one = all.remove(&self.node).is_some();
-            changes.extend(had_one.then(|| Change::remove::<NodeLinks>(self.node)));
+            if all.remove(&self.node).is_some() {
+                changes.push(Change::remove::<NodeLinks>(self.node));
+            }
         } else {
             all.insert(self.node, unreached.into_iter().collect());
         }
-        let avoided = avoided(image, &all);
+        let avoided = choose_avoided(image, &all);
         for (node, unreached) in all {
             let links = NodeLinks {
                 unreached,
@@ -98,24 +102,27 @@ impl Decide for ReportLinks {
     }
 }
 
-/// An end of each broken link. The node with the most goes first, and then one that is avoided
-/// already, so that leaders stay where they are.
-fn avoided(image: &Image, unreached: &BTreeMap<NodeId, Vec<NodeId>>) -> BTreeSet<NodeId> {
+/// Chooses one end of each broken link, greedily: the node with the most broken links comes first.
+/// Of equals, a node that is avoided already wins, so that leaders stay where they are.
+fn choose_avoided(image: &Image, unreached: &BTreeMap<NodeId, Vec<NodeId>>) -> BTreeSet<NodeId> {
     let mut avoided = BTreeSet::new();
     if planted::on("ignore-broken-links") {
         return avoided;
     }
     loop {
-        let is_open = |node: &NodeId| !avoided.contains(node) && image.serves(*node);
-        let ranked = unreached.iter().filter(|(node, _)| is_open(node));
+        let is_candidate = |node: &NodeId| !avoided.contains(node) && image.serves(*node);
+        let ranked = unreached.iter().filter(|(node, _)| is_candidate(node));
         let ranked = ranked.map(|(node, others)| {
             let agrees = |other: &NodeId| unreached.get(other).is_some_and(|it| it.contains(node));
-            let broken = others.iter().filter(|it| is_open(it) && agrees(it));
+            let broken = others
+                .iter()
+                .filter(|other| is_candidate(other) && agrees(other));
             (broken.count(), image.is_avoided(*node), *node)
         });
-        match ranked.max() {
-            Some((1.., _, node)) => avoided.insert(node),
-            _ => return avoided,
+        // Stop when no candidate has a broken link to another candidate.
+        let Some((1.., _, node)) = ranked.max() else {
+            return avoided;
         };
+        avoided.insert(node);
     }
 }

@@ -1,5 +1,5 @@
-//! Which topics `_schemas` our registry has written. Only those are protected, so that an outside
-//! registry goes on with the rights that it has.
+//! The topics named `_schemas` that our schema registry has written. Only those are protected, so
+//! that an external registry keeps working with the rights that it has.
 
 use std::ops::RangeInclusive;
 
@@ -34,7 +34,7 @@ impl RegistryTopic {
 /// Records that our registry writes a topic.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ClaimRegistryTopic {
-    /// The topic. One that was deleted meanwhile needs no record.
+    /// The topic. If it was deleted meanwhile, no record is added.
     #[rkyv(with = AsPlain)]
     pub id: TopicId,
 }

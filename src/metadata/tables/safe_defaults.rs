@@ -1,9 +1,9 @@
 //! Defaults of one topic that are stricter than those of the cluster.
 //!
-//! Tools that apply a declared topic remove each own setting that the declaration lacks. So these
-//! values are kept apart from [`Topic::configs`]. The controller chooses one when a topic is
-//! created without the setting, and when the setting is removed. No other change of the topic moves
-//! it, so a topic of an earlier release keeps its effective values.
+//! Tools that apply a declared topic remove each setting of the topic that the declaration lacks.
+//! So these values are kept apart from [`Topic::configs`]. The controller chooses a value when a
+//! topic is created without the setting, and when the setting is removed. No other change of the
+//! topic alters the value, so a topic of an earlier release keeps its effective settings.
 //!
 //! Before cluster version 6, nodes of release 0.5 must see these values too. The controller then
 //! stores them as the topic's own, and puts them back when a client removes them.
@@ -20,13 +20,15 @@ use crate::eligible::value_in;
 use crate::reassignments::planned_replicas;
 use crate::{Change, Image, NodeFile, Record, SIXTH_VERSION, Topic, replication, tenant_limits};
 
-/// See the module. A topic without a record has the default. Each change of a record comes with a
-/// [`Change::TopicCreated`] or a [`Change::TopicConfigsSet`], so that cores resolve the topic anew.
+/// The safe defaults of one topic. A topic without a record has none. Each change of a record comes
+/// with a [`Change::TopicCreated`] or a [`Change::TopicConfigsSet`], so that cores resolve the
+/// topic's settings again.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SafeDefaults {
-    /// The least `min.insync.replicas`, while the cluster has no value.
+    /// The lowest `min.insync.replicas`, used while the cluster has no value.
     in_sync_min: Option<u32>,
-    /// The least `min.insync.replicas` of a topic with `write.caching`, which only a node knew.
+    /// The lowest `min.insync.replicas` of a topic with `write.caching`. The value was copied from
+    /// one node's settings, so that all nodes enforce it.
     caching_in_sync_min: Option<u32>,
     /// The longest `retention.ms`, from the tenant's quota.
     retention_ms: Option<u64>,
@@ -67,7 +69,8 @@ impl SafeDefaults {
     pub fn resolve(self, layers: &Layers<'_>, own: &ConfigMap) -> TopicSettings {
         let mut settings = TopicSettings::resolve(layers, own);
         let of_cluster = layers.cluster.and_then(value_in);
-        // A node's value counts only if it is higher, because the controller relies on this one.
+        // A node's value counts only if it is higher. The controller relies on the minimum in the
+        // metadata when it keeps replicas eligible.
         let least = self.in_sync_min(own, of_cluster);
         settings.min_insync_replicas = settings.min_insync_replicas.max(least);
         let longest = self.retention_ms.and_then(|ms| i64::try_from(ms).ok());
@@ -88,7 +91,8 @@ impl SafeDefaults {
         value_in(own).or(inherited).unwrap_or(1)
     }
 
-    /// The values that take the place of those of the node and the cluster.
+    /// The settings whose safe defaults differ from what the topic would inherit from the node and
+    /// the cluster.
     pub fn overrides(self, layers: &Layers<'_>, own: &ConfigMap) -> ConfigMap {
         let inherited = SafeDefaults::default().resolve(layers, &ConfigMap::new());
         let safe = self.resolve(layers, &without_safe_settings(own));
@@ -167,7 +171,7 @@ impl<'a> TopicChange<'a> {
     /// The defaults of the topic once it has these settings of its own.
     fn choose(&self, image: &Image, file: &NodeFile, own: &ConfigMap) -> SafeDefaults {
         let mut chosen = SafeDefaults::default();
-        // The topic as it was, if it has already done without this setting.
+        // The topic before the change, if it already had no value of its own for this setting.
         let inheriting = |name| self.before.filter(|it| !it.configs.contains_key(name));
         let defaults_of = |topic: &Topic| image.safe_defaults(topic.id);
         if !own.contains_key(IN_SYNC_MIN) {

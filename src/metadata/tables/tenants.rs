@@ -16,36 +16,38 @@ use super::{AclExists, User};
 use crate::derived::{AsPlain, Plain};
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal, Topic};
 
-/// The most tenants. Each core holds all of them.
+/// The maximum number of tenants. Each core holds all of them.
 pub const TENANTS_MAX: usize = 50_000;
-/// The most users of one tenant, so that it cannot use up those of the cluster.
+/// The maximum number of users of one tenant, so that no tenant uses up the cluster's limit.
 pub const TENANT_USERS_MAX: usize = 1_000;
-/// The same for ACLs.
+/// The maximum number of ACLs of one tenant, for the same reason.
 pub const TENANT_ACLS_MAX: usize = 10_000;
 /// The longest name of a tenant or of one of its admins.
 const NAME_BYTES_MAX: usize = 255;
-/// The most admins of a tenant.
+/// The maximum number of admins of a tenant.
 const ADMINS_MAX: usize = 32;
-/// The most entries of a tenant's metadata, and the most bytes of their keys and values.
-const METADATA_MAX: (usize, usize) = (64, 8 << 10);
+/// The maximum number of entries in a tenant's metadata.
+const METADATA_ENTRIES_MAX: usize = 64;
+/// The maximum size of all keys and values in a tenant's metadata.
+const METADATA_BYTES_MAX: usize = 8 << 10;
 
 /// A tenant, by its id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct Tenant {
-    /// What people call it.
+    /// The display name.
     pub name: String,
-    /// Whether it is served.
+    /// Whether the tenant is active, suspended or being deleted.
     #[rkyv(with = AsPlain)]
     pub status: TenantStatus,
     /// The operator's notes. The broker does not read them.
     #[rkyv(with = AsPlain)]
     pub metadata: BTreeMap<String, String>,
-    /// Its users who need no ACLs within it.
+    /// The users who need no ACLs within the tenant.
     pub admins: Vec<String>,
-    /// Its limits.
+    /// The tenant's limits.
     #[rkyv(with = AsPlain)]
     pub quotas: Quotas,
-    /// The metadata index of its creation. It differs from that of an earlier tenant with this id.
+    /// The metadata index of the creation. It tells this tenant from an earlier one with this id.
     pub created: u64,
 }
 
@@ -53,11 +55,11 @@ impl Record for Tenant {
     type Key = String;
 }
 
-/// A deleted tenant, by its id. Its tokens and certificates may still be valid, and must not
-/// become logins of the default tenant.
+/// A deleted tenant, by its id. The tenant's tokens and certificates may still be valid, and must
+/// not become logins of the default tenant.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct FormerTenant {
-    /// The metadata index of its deletion.
+    /// The metadata index of the deletion.
     pub deleted: u64,
 }
 
@@ -115,8 +117,8 @@ impl Image {
         all.filter(move |acl| tenant::split_marked(&acl.principal).is_some_and(|(of, _)| of == id))
     }
 
-    /// The tenant's id and its own name in a login, or in the stored name of a user. `None` for the
-    /// default tenant. The tenant may have been deleted.
+    /// Splits a login, or the stored name of a user, into the tenant's id and the name within the
+    /// tenant. `None` for the default tenant. The tenant may have been deleted.
     pub fn split_user<'a>(&self, login: &'a str) -> Option<(&'a str, &'a str)> {
         tenant::split(login).filter(|(id, _)| {
             self.tenant(id).is_some() || self.table::<FormerTenant>().contains_key(*id)
@@ -126,7 +128,7 @@ impl Image {
     /// A tenant that may get more topics, users or ACLs.
     ///
     /// # Errors
-    /// If it does not exist, or is being deleted.
+    /// If the tenant does not exist, or is being deleted.
     pub fn lasting_tenant(&self, id: &str) -> Result<&Tenant, Refusal> {
         match self.tenant(id) {
             None => Err(unknown_tenant(id)),
@@ -156,7 +158,7 @@ fn check_room(id: &str, what: &str, count: usize, added: usize, max: usize) -> R
     Err(Refusal::of_tenant(message))
 }
 
-/// Checks that the tenant of a new user, if it has one, can take it.
+/// Checks that the tenant of a new user, if there is one, may get another user.
 pub(super) fn check_new_user(image: &Image, stored: &str) -> Result<(), Refusal> {
     let Some((id, _)) = image.split_user(stored) else {
         return Ok(());
@@ -165,7 +167,7 @@ pub(super) fn check_new_user(image: &Image, stored: &str) -> Result<(), Refusal>
     check_room(id, "users", image.users_of(id).count(), 1, TENANT_USERS_MAX)
 }
 
-/// The same for new ACLs.
+/// Checks that the tenants of new ACLs may get them.
 pub(super) fn check_new_acls<'a>(
     image: &Image,
     acls: impl Iterator<Item = &'a Acl>,
@@ -181,29 +183,31 @@ pub(super) fn check_new_acls<'a>(
     })
 }
 
-/// Creates a tenant, or changes it. What is `None` or not listed stays as it is.
+/// Creates or changes a tenant. A field that is `None`, or a quota that is not listed, stays as it
+/// is.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterTenant {
     /// The tenant's id.
     pub id: String,
-    /// Whether it is created. If not, it must exist.
+    /// Whether to create the tenant. If not, the tenant must exist.
     pub is_new: bool,
-    /// Its name. A new tenant without one has its id.
+    /// The display name. A new tenant without one is named by its id.
     pub name: Option<String>,
     /// Active or suspended.
     #[rkyv(with = AsPlain)]
     pub status: Option<TenantStatus>,
-    /// All of its metadata.
+    /// Replaces all metadata.
     #[rkyv(with = AsPlain)]
     pub metadata: Option<BTreeMap<String, String>>,
-    /// All of its admins.
+    /// Replaces all admins.
     pub admins: Option<Vec<String>>,
     /// Values by [`Quota::name`].
     pub quotas: Vec<(String, i64)>,
 }
 
 impl AlterTenant {
-    fn fresh(&self, image: &Image) -> Result<Tenant, Refusal> {
+    /// Checks that the tenant can be created, and returns its record before the requested changes.
+    fn new_tenant(&self, image: &Image) -> Result<Tenant, Refusal> {
         let id = &self.id;
         tenant::check_id(id).map_err(|why| invalid(why.to_string()))?;
         if image.tenant(id).is_some() {
@@ -247,7 +251,8 @@ impl AlterTenant {
             }
             after.quotas[quota] = *value;
         }
-        after.check().map(|()| after)
+        after.check()?;
+        Ok(after)
     }
 }
 
@@ -257,17 +262,19 @@ impl Tenant {
             (1..=NAME_BYTES_MAX).contains(&name.len()) && !name.contains(char::is_control)
         };
         let rule = format!("1 to {NAME_BYTES_MAX} bytes, and no control character");
-        let sizes = self.metadata.iter().map(|(key, to)| key.len() + to.len());
+        let sizes = self
+            .metadata
+            .iter()
+            .map(|(key, value)| key.len() + value.len());
         let entries = self.metadata.len();
         let bytes = sizes.sum::<usize>();
         Err(if !is_name(&self.name) {
             format!("a tenant's name must have {rule}")
         } else if self.admins.len() > ADMINS_MAX || !self.admins.iter().all(is_name) {
             format!("a tenant may have {ADMINS_MAX} admins, each a user's name of {rule}")
-        } else if entries > METADATA_MAX.0 || bytes > METADATA_MAX.1 {
+        } else if entries > METADATA_ENTRIES_MAX || bytes > METADATA_BYTES_MAX {
             format!(
-                "the metadata has {entries} entries and {bytes} bytes; a tenant may have {} and {}",
-                METADATA_MAX.0, METADATA_MAX.1
+                "the metadata has {entries} entries and {bytes} bytes; a tenant may have {METADATA_ENTRIES_MAX} and {METADATA_BYTES_MAX}"
             )
         } else if !self.metadata.keys().all(is_name) {
             format!("a key of the metadata must have {rule}")
@@ -289,7 +296,7 @@ impl Decide for AlterTenant {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let before = if self.is_new {
-            self.fresh(image)?
+            self.new_tenant(image)?
         } else {
             image.lasting_tenant(&self.id)?.clone()
         };

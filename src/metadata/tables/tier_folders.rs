@@ -1,8 +1,8 @@
 //! Which topics are tiered, and which have left files in the store.
 //!
-//! A replica may start later than the others, and need the store for records that those have. So a
-//! topic whose tiering is turned off keeps its folder until each leader has released its head: see
-//! `streambus_rules::partition::custody::TierExit`.
+//! A replica's local log may start later than the others', so that it needs the store for records
+//! that the others have locally. So a topic whose tiering is turned off keeps its folder until each
+//! leader has released its head: see `streambus_rules::partition::custody::TierExit`.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_planted as planted;
@@ -54,7 +54,7 @@ impl Image {
         topic.is_some_and(|topic| !is_on(&topic.configs, ENABLE))
     }
 
-    /// Whether a replica of a topic may have less than another one, and the store the difference.
+    /// Whether a replica of the topic may lack records that another replica and the store have.
     fn may_need_store(&self, topic: TopicId) -> bool {
         if planted::on("tier-ends-at-once") {
             return false;
@@ -64,7 +64,8 @@ impl Image {
     }
 }
 
-/// The files of a retired folder are gone.
+/// Removes the record of a retired folder, after its files were deleted. The value is the key of
+/// the [`TierFolder`].
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ForgetTierFolder(#[rkyv(with = AsPlain)] pub (TopicId, u64));
 
@@ -82,7 +83,7 @@ impl Decide for ForgetTierFolder {
     }
 }
 
-/// Checks what these changes mean for tiering, and begins or retires folders with them.
+/// Checks the tiering settings in these changes, and adds the edits that begin or retire folders.
 pub(crate) fn follow_topics(
     image: &Image,
     changes: &mut Vec<Change>,
@@ -91,13 +92,14 @@ pub(crate) fn follow_topics(
     let mut added = Vec::new();
     let check_topic = |id: TopicId, name: &str, own: &ConfigMap| {
         let defaults = image.safe_defaults_after(id, changes);
-        check(image, (id, name), own, defaults, file)
+        check_tiering(image, id, name, own, defaults, file)
     };
     for change in changes.iter() {
         let (id, is_tiered) = match change {
             Change::TopicDeleted { id } => {
-                let era = image.tier_era(*id).into_iter();
-                added.extend(era.flat_map(|era| retire(image, (*id, era))));
+                if let Some(era) = image.tier_era(*id) {
+                    added.extend(retire(image, *id, era));
+                }
                 continue;
             }
             Change::TopicCreated {
@@ -111,7 +113,7 @@ pub(crate) fn follow_topics(
                 if configs.contains_key(READ_ONLY) {
                     image.require_version(SIXTH_VERSION)?;
                 }
-                check_defaults(image, (*scope, configs), file)?;
+                check_defaults(image, *scope, configs, file)?;
                 continue;
             }
             _ => continue,
@@ -124,7 +126,7 @@ pub(crate) fn follow_topics(
                 ));
             }
             Some(era) if !is_tiered && !image.may_need_store(id) => {
-                added.extend(retire(image, (id, era)));
+                added.extend(retire(image, id, era));
             }
             Some(_) if !is_tiered && !image.is_leaving_tier(id) => {
                 added.extend(next_epochs(image, id));
@@ -136,14 +138,15 @@ pub(crate) fn follow_topics(
     Ok(())
 }
 
-/// Gives up the files of a topic.
-pub(super) fn retire(image: &Image, folder: (TopicId, u64)) -> impl Iterator<Item = Change> {
-    let heads = TierHead::keys_of(image, folder.0).map(Change::remove::<TierHead>);
-    let retired = Change::put(folder, TierFolder { is_retired: true });
+/// Retires a topic's folder, so that its files get deleted, and removes the topic's heads.
+pub(super) fn retire(image: &Image, topic: TopicId, era: u64) -> impl Iterator<Item = Change> {
+    let heads = TierHead::keys_of(image, topic).map(Change::remove::<TierHead>);
+    let retired = Change::put((topic, era), TierFolder { is_retired: true });
     [retired].into_iter().chain(heads)
 }
 
-/// A follower that reports its start in the new epoch knows that it must free nothing more.
+/// Begins a new leader epoch in each partition of a topic whose tiering is turned off. A follower
+/// that reports its log start in that epoch knows that it must free no more local records.
 fn next_epochs(image: &Image, id: TopicId) -> impl Iterator<Item = Change> {
     let topic = image.topic_by_id(id).into_iter();
     let all = topic.flat_map(|topic| places::of(topic));
@@ -154,10 +157,11 @@ fn next_epochs(image: &Image, id: TopicId) -> impl Iterator<Item = Change> {
     })
 }
 
-/// Whether a topic is tiered with these settings.
-fn check(
+/// Checks the tiering settings of a topic, and returns whether they turn tiering on.
+fn check_tiering(
     image: &Image,
-    (id, name): (TopicId, &str),
+    id: TopicId,
+    name: &str,
     own: &ConfigMap,
     defaults: SafeDefaults,
     file: &NodeFile,
@@ -204,7 +208,7 @@ fn check(
         ));
     }
     tiering::check_retention(&settings, is_on(own, COPY_DISABLE))?;
-    // A lag that an earlier version has stored blocks no other change.
+    // An invalid copy lag that an earlier version has stored must not block other changes.
     let stored = image.topic_by_id(id).filter(|_| was_tiered);
     let stored = stored.map(|it| image.resolve_topic(&file.layers(image), it));
     if image.version() >= FIFTH_VERSION
@@ -218,7 +222,8 @@ fn check(
 /// Refuses new defaults that a tiered topic would inherit, and could not have as its own settings.
 fn check_defaults(
     image: &Image,
-    (scope, configs): (ConfigScope, &ConfigMap),
+    scope: ConfigScope,
+    configs: &ConfigMap,
     file: &NodeFile,
 ) -> Result<(), Refusal> {
     let mut before = file.layers(image);
@@ -256,6 +261,7 @@ fn check_defaults(
                     .map(|it| it.to_string()),
             ]
         };
+        // Only a conflict that the new defaults cause is refused.
         let mut pairs = conflicts(&before).into_iter().zip(conflicts(&after));
         if let Some(why) = pairs.find_map(|(old, new)| new.filter(|_| old.is_none())) {
             let name = &topic.name;

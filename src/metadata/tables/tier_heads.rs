@@ -1,4 +1,5 @@
-//! What the store has of each tiered partition. An upload counts once a head names it.
+//! The head of each tiered partition: which of its records are in the store. An upload counts only
+//! once a head names its manifest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,17 +13,18 @@ use super::tier_folders::retire;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// See the module. A tiered partition without a record has the default. Each core copies all
-/// heads, so a head has a fixed size.
+/// The head of one partition. A tiered partition without a record has the default, which is empty.
+/// Each core holds all heads, so a head has a fixed size.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TierHead {
     /// The generation of the manifest. 0 if there is none.
     pub generation: u64,
-    /// The random part of its name.
+    /// The random part of the manifest's name.
     pub manifest: u64,
-    /// Manifests of earlier generations may have other records at the same offsets.
+    /// The first generation of the present history. Earlier manifests may have other records at
+    /// the same offsets.
     pub first_generation: u64,
-    /// Records before this offset are deleted in both tiers. It may be after the end.
+    /// Records before this offset are deleted in both tiers. The start may be after `end`.
     #[rkyv(with = AsPlain)]
     pub start: Offset,
     /// The offset after the uploaded records.
@@ -33,9 +35,9 @@ pub struct TierHead {
     pub last_epoch: Option<LeaderEpoch>,
     /// The bytes of the batches in the manifest.
     pub bytes: u64,
-    /// Their largest timestamp.
+    /// The largest timestamp of those batches.
     pub max_timestamp: i64,
-    /// The time by which the last of them expires.
+    /// The time from which retention counts the age of the newest of those batches.
     pub newest_ms: i64,
 }
 
@@ -63,7 +65,7 @@ impl TierHead {
         self.start.max(self.end)
     }
 
-    /// The bytes that count for the log.
+    /// The bytes in the store that count towards the size of the log.
     pub fn live_bytes(&self) -> u64 {
         if self.is_empty() { 0 } else { self.bytes }
     }
@@ -78,7 +80,7 @@ impl TierHead {
 }
 
 impl Image {
-    /// The head of a partition. That of an untiered one is empty.
+    /// The head of a partition. An untiered partition has an empty head.
     pub fn tier_head(&self, key: PartitionKey) -> TierHead {
         self.table::<TierHead>()
             .get(&key)
@@ -90,24 +92,26 @@ impl Image {
 /// A change of a head.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub enum HeadChange {
-    /// The log start moves forward. That needs no store, and may overtake an upload.
+    /// Moves the log start forward. That needs no access to the store, and may overtake an upload.
     Trim(#[rkyv(with = AsPlain)] Offset),
     /// The manifest of the next generation continues the last one.
     Extend(TierHead),
-    /// That manifest ends earlier, for a failback. The replicas cut their logs at its end.
+    /// The manifest of the next generation ends earlier, for a failback. The replicas truncate
+    /// their logs at its end.
     Cut(TierHead),
-    /// The store has a later manifest than the metadata, because those are an older copy.
+    /// The store has a later manifest than the head names, because the metadata are an older copy.
     Adopt(TierHead),
 }
 
 impl HeadChange {
-    /// No replica needs the store, and tiering is turned off. No manifest has generation 0, so
-    /// earlier releases ignore this.
+    /// Reports that no replica needs the store any more, after tiering was turned off. This is
+    /// encoded as generation 0, which no manifest has, so earlier releases ignore it.
     pub fn release() -> HeadChange {
         HeadChange::Extend(TierHead::default())
     }
 
-    /// The same for a topic whose tiering is turned off. A head that is empty stays so.
+    /// As [`Self::applied`], for a topic whose tiering is turned off. A release empties the head,
+    /// and an upload does not fill an empty head again.
     fn applied_while_leaving(self, old: TierHead, is_cutting: bool) -> Option<TierHead> {
         let new = match self.applied(old, is_cutting) {
             None if self == HeadChange::release() && !is_cutting => old,
@@ -121,7 +125,7 @@ impl HeadChange {
         })
     }
 
-    /// The head afterwards. `None` if the change does not fit this one.
+    /// The head after this change. `None` if the change cannot follow `old`.
     fn applied(self, old: TierHead, is_cutting: bool) -> Option<TierHead> {
         let follows = |new: &TierHead| new.generation == old.generation + 1;
         let (new, start, first_generation) = match self {
@@ -151,16 +155,17 @@ pub struct HeadRequest {
     /// The partition.
     #[rkyv(with = AsPlain)]
     pub key: PartitionKey,
-    /// The era of its topic.
+    /// The era of the topic: see [`super::TierFolder`].
     pub era: u64,
-    /// The epoch of the leader. The request is void in any other.
+    /// The epoch of the leader. In any other leader epoch, the request is ignored.
     #[rkyv(with = AsPlain)]
     pub leader_epoch: LeaderEpoch,
     /// The change.
     pub change: HeadChange,
 }
 
-/// Changes heads. A request that does not fit is ignored; its leader sees that in the metadata.
+/// Changes heads. A request that cannot follow its head is ignored, which the leader notices in the
+/// metadata.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ChangeTierHeads(pub Vec<HeadRequest>);
 
@@ -169,7 +174,8 @@ impl Decide for ChangeTierHeads {
 
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let mut heads = BTreeMap::new();
-        let mut others = BTreeMap::new();
+        let mut side_effects = BTreeMap::new();
+        // The folders of topics whose tiering is turned off, as topic and era.
         let mut leaving = BTreeSet::new();
         for &HeadRequest {
             key,
@@ -202,22 +208,22 @@ impl Decide for ChangeTierHeads {
                 continue;
             };
             heads.insert(key, new);
-            let partition = (key.topic, key.index);
             match change {
                 HeadChange::Cut(_) => {
-                    others.insert(key, Change::put(partition, MirrorStep::Cutting(new.end)))
+                    let step = MirrorStep::Cutting(new.end);
+                    side_effects.insert(key, Change::put((key.topic, key.index), step));
                 }
-                // New records must follow the epochs in the store, and followers compare again.
+                // New records need a leader epoch above those in the store, and followers must
+                // compare their logs again.
                 HeadChange::Adopt(_) => {
                     let last = new.last_epoch.unwrap_or(leader_epoch).max(leader_epoch);
-                    others.insert(
-                        key,
-                        with_epoch(partition, place, LeaderEpoch(last.0.saturating_add(1))),
-                    )
+                    let next = LeaderEpoch(last.0.saturating_add(1));
+                    side_effects.insert(key, with_epoch(key, place, next));
                 }
-                HeadChange::Trim(_) | HeadChange::Extend(_) => None,
-            };
+                HeadChange::Trim(_) | HeadChange::Extend(_) => {}
+            }
         }
+        // A folder is retired once all heads of its topic are empty. That removes the heads too.
         let head_of = |key| heads.get(&key).copied().unwrap_or(image.tier_head(key));
         leaving.retain(|(topic, _)| {
             let changed = heads.keys().copied().filter(|key| key.topic == *topic);
@@ -225,9 +231,14 @@ impl Decide for ChangeTierHeads {
             keys.all(|key| head_of(key).is_empty())
         });
         heads.retain(|key, _| leaving.iter().all(|(topic, _)| *topic != key.topic));
-        let retired = leaving.iter().flat_map(|folder| retire(image, *folder));
+        let retired = leaving
+            .iter()
+            .flat_map(|&(topic, era)| retire(image, topic, era));
         let heads = heads.into_iter().map(|(key, head)| Change::put(key, head));
-        Ok(heads.chain(others.into_values()).chain(retired).collect())
+        Ok(heads
+            .chain(side_effects.into_values())
+            .chain(retired)
+            .collect())
     }
 }
 

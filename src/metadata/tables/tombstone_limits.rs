@@ -1,10 +1,14 @@
 //! How far the replicas of a partition may remove tombstones and markers.
 //!
-//! Each replica compacts by itself. A reader or a new replica may get a record from one replica,
-//! and go on at another. So a tombstone goes only once **every** replica has compacted past it, and
-//! `delete.retention.ms` has passed since. The leader asks the replicas, and raises the limit here.
+//! Each replica compacts on its own. A consumer or a new replica may read a record from one
+//! replica, and continue at another. So a tombstone is removed only after **every** replica has
+//! compacted past it, and `delete.retention.ms` has passed since. For example:
 //!
-//! The limit also tells a replica that was away whether it can go on at its log end: see
+//! 1. The leader learns that every replica has compacted up to offset 100, and adds a mark.
+//! 2. After `delete.retention.ms` the mark expires, and the limit becomes 100.
+//! 3. Each replica may now remove the tombstones and transaction markers before offset 100.
+//!
+//! The limit also tells a replica that was away whether it can continue at its log end: see
 //! [`streambus_rules::partition::life`].
 
 use std::ops::RangeInclusive;
@@ -16,23 +20,23 @@ use streambus_proto::partition::PartitionKey;
 use crate::derived::AsPlain;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal, SIXTH_VERSION};
 
-/// The marks that wait at a time. A tombstone stays up to `delete.retention.ms` divided by this
-/// longer than it must, and the record changes twice this often in that time.
+/// The maximum number of marks that wait to expire. With 4 marks, a tombstone stays up to a quarter
+/// of `delete.retention.ms` longer than it must, and the record changes 8 times in that period.
 const MARKS_MAX: usize = 4;
 
-/// See the module.
+/// The limit of one partition, and the marks that will raise it.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct TombstoneLimit {
-    /// No replica has removed a tombstone or marker from this offset on. It is above
+    /// No replica has removed a tombstone or marker from this offset on. This offset is above
     /// `removable_end` if replicas may have removed some before the record existed.
     kept_from: i64,
-    /// Replicas may remove those before this offset.
+    /// Replicas may remove the tombstones and markers before this offset.
     removable_end: i64,
-    /// Oldest first.
+    /// The marks that have not expired, oldest first.
     marks: Vec<CompactionMark>,
 }
 
-/// At this time, every replica had compacted the records before this offset.
+/// At the time `at_ms`, every replica had compacted the records before the offset `end`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 struct CompactionMark {
     end: i64,
@@ -58,7 +62,8 @@ impl TombstoneLimit {
         }
     }
 
-    /// Whether it is time to ask the other replicas, after the leader has compacted up to `end`.
+    /// Whether the leader, which has compacted up to `end`, should ask the other replicas how far
+    /// they have compacted, and add a mark.
     pub fn wants_mark(&self, end: Offset, retention_ms: i64, now_ms: i64) -> bool {
         let spacing_ms = retention_ms / i64::try_from(MARKS_MAX).expect("a few");
         let is_due = |last: &CompactionMark| now_ms.saturating_sub(last.at_ms) >= spacing_ms;
@@ -130,7 +135,8 @@ pub struct RaisedLimit {
 }
 
 impl RaisedLimit {
-    /// A replica that is out of sync must find the tombstones after its end, so its limit stays.
+    /// Whether the entry is current, well-formed and new. All replicas must be in sync: a lagging
+    /// replica must still find the tombstones after its log end, so the limit may not rise.
     fn is_valid(&self, image: &Image) -> bool {
         let is_current = image.place(self.key).is_some_and(|place| {
             place.partition_epoch == self.partition_epoch

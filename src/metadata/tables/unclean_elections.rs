@@ -1,7 +1,7 @@
 //! The last unclean election of each partition.
 //!
-//! A follower removes no committed record because its leader's log differs, unless such an election
-//! has given the record up.
+//! A follower truncates committed records to match its leader's log only if such an election has
+//! given those records up.
 
 use std::ops::RangeInclusive;
 
@@ -17,7 +17,7 @@ use crate::{Change, Command, Image, Record, SECOND_VERSION};
 /// The election of a replica that may lack committed records, by topic and partition.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct UncleanElection {
-    /// The leader epoch that it began.
+    /// The leader epoch that began with the election.
     #[rkyv(with = AsPlain)]
     pub leader_epoch: LeaderEpoch,
 }
@@ -37,37 +37,45 @@ impl UncleanElection {
         Some(election.leader_epoch)
     }
 
-    /// The changes of a command, with a record after each unclean election.
+    /// The changes of a command, with a record inserted after each unclean election.
     pub(crate) fn noted(image: &Image, command: &Command, changes: Vec<Change>) -> Vec<Change> {
         // A leader names a successor outside the ISR only to keep committed records.
         if image.version() < SECOND_VERSION || matches!(command, Command::ChangeInSync { .. }) {
             return changes;
         }
-        let note = |change: &Change| {
-            let Change::PartitionChanged { id, index, place } = change else {
-                return None;
-            };
-            let before = image.topic_by_id(*id)?.partition(*index)?;
-            // A former replica may win on the node whose complete replica has failed.
-            let is_former = matches!(command, Command::Derived(DerivedCommand::ClosePolls(_)))
-                && before.lane_on(place.leader) != place.lane_on(place.leader);
-            let is_unclean =
-                !place.in_sync.is_empty() && (is_former || !before.is_complete_on(place.leader));
-            let leader_epoch = place.leader_epoch;
-            is_unclean.then(|| {
-                let key = (*id, *index);
-                let has_waited = image.table::<AwaitedLogs>().contains_key(&key);
-                let ended = has_waited.then(|| Change::remove::<AwaitedLogs>(key));
-                [Change::put(key, UncleanElection { leader_epoch })]
-                    .into_iter()
-                    .chain(ended)
-            })
+        let mut all = Vec::with_capacity(changes.len());
+        for change in changes {
+            let records = Self::records_for(image, command, &change);
+            all.push(change);
+            all.extend(records);
+        }
+        all
+    }
+
+    /// The edits that record `change`, if it is an unclean election. They also end a wait for logs.
+    fn records_for(image: &Image, command: &Command, change: &Change) -> Vec<Change> {
+        let Change::PartitionChanged { id, index, place } = change else {
+            return Vec::new();
         };
-        let with_note = |change| {
-            let noted = note(&change);
-            std::iter::once(change).chain(noted.into_iter().flatten())
+        let topic = image.topic_by_id(*id);
+        let Some(before) = topic.and_then(|topic| topic.partition(*index)) else {
+            return Vec::new();
         };
-        changes.into_iter().flat_map(with_note).collect()
+        // A former replica may win on the node whose complete replica has failed.
+        let is_former = matches!(command, Command::Derived(DerivedCommand::ClosePolls(_)))
+            && before.lane_on(place.leader) != place.lane_on(place.leader);
+        let is_unclean =
+            !place.in_sync.is_empty() && (is_former || !before.is_complete_on(place.leader));
+        if !is_unclean {
+            return Vec::new();
+        }
+        let key = (*id, *index);
+        let leader_epoch = place.leader_epoch;
+        let mut records = vec![Change::put(key, UncleanElection { leader_epoch })];
+        if image.table::<AwaitedLogs>().contains_key(&key) {
+            records.push(Change::remove::<AwaitedLogs>(key));
+        }
+        records
     }
 }
 

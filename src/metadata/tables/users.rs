@@ -7,10 +7,10 @@ use streambus_proto::error_code::ErrorCode;
 
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
-/// The most users. Each core holds all of them.
+/// The maximum number of users. Each core holds all of them.
 pub const USERS_MAX: usize = 100_000;
 
-/// Bytes that no log shows.
+/// Bytes whose `Debug` output is hidden, so that they appear in no log.
 #[derive(Clone, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct SecretBytes(pub Vec<u8>);
 
@@ -27,7 +27,7 @@ pub struct StoredCredential {
     pub mechanism: i8,
     /// The rounds of the password's hash.
     pub iterations: u32,
-    /// Its salt.
+    /// The salt of the password's hash.
     pub salt: Vec<u8>,
     /// Verifies the client.
     pub stored_key: SecretBytes,
@@ -47,7 +47,7 @@ impl Record for User {
 }
 
 /// The key from which all nodes derive the salts of users that do not exist. So an unknown user
-/// gets the same salt each time, as a real one does. The first user brings it.
+/// gets the same salt each time, as a real one does. The key is stored with the first user.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DecoyKey(pub SecretBytes);
 
@@ -55,12 +55,12 @@ impl Record for DecoyKey {
     type Key = ();
 }
 
-/// Changes the credentials of one user. A user without any is removed, with its tokens.
+/// Changes the credentials of one user. A user without credentials is removed, with its tokens.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterUser {
     /// The user's name.
     pub name: String,
-    /// The mechanisms whose credentials go. The user must have them.
+    /// The mechanisms whose credentials are deleted. The user must have those credentials.
     pub deleted: Vec<i8>,
     /// The new credentials.
     pub set: Vec<StoredCredential>,

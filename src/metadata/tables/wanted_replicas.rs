@@ -1,8 +1,8 @@
 //! Topics with a replication factor above the number of nodes.
 //!
 //! Tools count the listed brokers, which may be cores, and ask for that many replicas. Two replicas
-//! on one node would protect nothing. So such a topic gets one on each node, and the rest as nodes
-//! join: see [`crate::reassignments::spread`].
+//! on one node would protect nothing. So such a topic gets one replica on each node, and the rest
+//! when more nodes join: see [`crate::reassignments::spread`].
 
 use std::ops::RangeInclusive;
 
@@ -38,14 +38,15 @@ impl Image {
     }
 }
 
-/// Stores the factor that a client has asked for, if the partitions got fewer replicas.
+/// Stores the `factor` that a client has asked for, if only fewer replicas were `placed`.
 ///
 /// # Errors
-/// If the cluster's version can't store it. The topic would stay as it is, without a word.
+/// If the cluster's version can't store the factor. The topic would silently keep too few replicas.
 pub(crate) fn store(
     image: &Image,
     id: TopicId,
-    (factor, placed): (usize, usize),
+    factor: usize,
+    placed: usize,
 ) -> Result<Option<Change>, Refusal> {
     if factor <= placed || image.wanted_replicas(id) >= Some(factor) {
         return Ok(None);
@@ -61,8 +62,8 @@ pub(crate) fn store(
     Ok(Some(Change::put(id, WantedReplicas { factor })))
 }
 
-/// Whether a client asks a topic to stop waiting. A reassignment to the present replicas can't say
-/// so, because a change of the preferred leader looks the same.
+/// Whether a client asks a topic to stop waiting for more replicas. A reassignment to the present
+/// replicas can't express that, because a change of the preferred leader looks the same.
 pub(crate) fn ends(alteration: &Alteration) -> bool {
     let Alteration::Edit(edits) = alteration else {
         return false;
@@ -76,15 +77,15 @@ pub(crate) fn forget(image: &Image, id: TopicId) -> Option<Change> {
     wanted.map(|_| Change::remove::<WantedReplicas>(id))
 }
 
-/// Adds what follows when topics grow by `changes`: with three replicas, a topic gets the
-/// `min.insync.replicas` of a new one. A factor that all partitions have reached is forgotten.
+/// Extends `changes` that add replicas. A topic that reaches three replicas gets the default
+/// `min.insync.replicas` of a new topic. A factor that all partitions have reached is forgotten.
 pub(crate) fn follow_growth(image: &Image, file: &NodeFile, changes: &mut Vec<Change>) {
-    let grown: std::collections::BTreeMap<TopicId, usize> = { changes.iter() }
-        .filter_map(|change| match change {
-            Change::PartitionChanged { id, place, .. } => Some((*id, place.replicas.len())),
-            _ => None,
-        })
-        .collect();
+    let mut grown = std::collections::BTreeMap::new();
+    for change in changes.iter() {
+        if let Change::PartitionChanged { id, place, .. } = change {
+            grown.insert(*id, place.replicas.len());
+        }
+    }
     for (&id, wanted) in image.table::<WantedReplicas>() {
         let Some(topic) = image.topic_by_id(id) else {
             continue;

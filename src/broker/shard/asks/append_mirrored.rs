@@ -303,7 +303,7 @@ impl MirrorWriter {
 
     fn allows_producers(&self, key: PartitionKey, ids: (i64, i64)) -> bool {
         self.image
-            .with(|image| SkippedProducerIds::allows(image, key.topic, ids))
+            .with(|image| SkippedProducerIds::allows(image, key.topic, ids.0..=ids.1))
     }
 
     async fn append_checked(

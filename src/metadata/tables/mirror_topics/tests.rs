@@ -240,7 +240,7 @@ fn mirrored_producer_ids_are_never_given_out_or_the_topic_is_marked() {
             ..PrepareMirror::sample()
         };
         cluster.decide(&command.into()).unwrap();
-        assert!(SkippedProducerIds::allows(&cluster.0, ID, ids));
+        assert!(SkippedProducerIds::allows(&cluster.0, ID, ids.0..=ids.1));
         cluster.0.table::<MirrorTopic>()[&ID].shares_producer_ids
     };
     let mut cluster = mirroring();

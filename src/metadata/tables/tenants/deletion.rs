@@ -1,4 +1,4 @@
-//! Deletes a tenant in steps, so that each fits the metadata log.
+//! Deletes a tenant in steps, so that each step fits into the metadata log.
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
@@ -11,18 +11,19 @@ use crate::tables::delegation_tokens::revoke;
 use crate::tables::{AclExists, GroupConfigs, User};
 use crate::{Change, Decide, Image, NodeFile, Refusal};
 
-/// The most things that one step removes. With the longest ACLs it fits the smallest metadata log.
+/// The most topics, users, ACLs and other records that one step removes. Even with the longest
+/// ACLs, such a step fits into the smallest metadata log.
 const REMOVED_AT_ONCE: usize = 64;
 
-/// Removes some of what a tenant has, and the tenant with the last of it. Until then the tenant is
-/// [`TenantStatus::Deleting`], and gets nothing new.
+/// One step of a deletion: removes some of what a tenant owns. The last step removes the tenant.
+/// Until then the tenant is [`TenantStatus::Deleting`], and gets nothing new.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct DeleteTenant {
     /// The tenant's id.
     pub id: String,
-    /// Its [`Tenant::created`], so that a late step spares a new tenant with the same id.
+    /// The tenant's [`Tenant::created`], so that a late step spares a new tenant with the same id.
     pub created: u64,
-    /// Whether its topics are deleted too. If not, it must have none.
+    /// Whether to delete the tenant's topics too. If not, the tenant must have none.
     pub force: bool,
 }
 
