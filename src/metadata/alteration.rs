@@ -156,7 +156,7 @@ pub(super) fn replaced(
 ) -> Result<ConfigMap, Refusal> {
     let mut after = ConfigMap::new();
     for (name, value) in pairs {
-        let value = present(name, value.as_ref(), rules)?;
+        let value = required_value(name, value.as_ref(), rules)?;
         let value = checked(name, value, rules)?;
         if after.insert(name.clone(), value).is_some() {
             return Err(duplicate(name));
@@ -183,7 +183,7 @@ fn edited(
                 after.remove(name);
                 continue;
             }
-            ConfigOp::Set => present(name, edit.value.as_ref(), rules)?.clone(),
+            ConfigOp::Set => required_value(name, edit.value.as_ref(), rules)?.clone(),
             ConfigOp::Append | ConfigOp::Subtract => {
                 if kind != Kind::List {
                     return Err(invalid(format!(
@@ -191,7 +191,7 @@ fn edited(
                         edit.op.word()
                     )));
                 }
-                let items = present(name, edit.value.as_ref(), rules)?;
+                let items = required_value(name, edit.value.as_ref(), rules)?;
                 let current = after
                     .get(name)
                     .cloned()
@@ -233,7 +233,7 @@ fn checked(name: &str, value: &str, rules: &Rules<'_>) -> Result<String, Refusal
     Ok(value)
 }
 
-fn present<'a>(
+fn required_value<'a>(
     name: &str,
     value: Option<&'a String>,
     rules: &Rules<'_>,

@@ -26,7 +26,7 @@ use super::tables::{
 use super::view::NodeFile;
 use super::{
     availability, conditions, eligible, majority, members, plans, reassignments, replication,
-    successors::spread, topic_name, versions,
+    successors::spread_leaders, topic_name, versions,
 };
 
 /// The limits on the size of the metadata.
@@ -65,7 +65,7 @@ pub fn apply_within(
 ) -> Result<Delta, Refusal> {
     image.require_version(command.version())?;
     let mut changes = decide(image, command, file, range)?;
-    // Any command may touch topics or replicas, so these rules run after all of them.
+    // Any command may touch topics or replicas, so these rules apply to every command.
     super::tenant_limits::enforce(image, &changes, file)?;
     super::restore_holds::enforce(image, &changes)?;
     safe_defaults::follow_topics(image, &mut changes, file);
@@ -73,12 +73,12 @@ pub fn apply_within(
     core_moves::end_with_replicas(image, &mut changes);
     damaged_replicas::end_with_replicas(image, &mut changes);
     changes.extend(image.tables().orphans(&changes));
-    let changes = UncleanElection::noted(image, command, changes);
+    let changes = UncleanElection::with_records(image, command, changes);
     let changes = former_replicas::follow_changes(image, changes);
     Ok(Delta {
         after: image.index(),
         index: image.index().next(),
-        changes: eligible::bounded(image, versions::written(image, changes)?),
+        changes: eligible::clear_outdated(image, versions::written(image, changes)?),
     })
 }
 
@@ -101,8 +101,13 @@ fn decide(
             count,
             manual,
         } => create_partitions(image, topic, *count, manual.as_deref(), file)?,
-        Command::AlterTopicConfig { topic, alteration } if wanted_replicas::ends(alteration) => {
-            Vec::from_iter(wanted_replicas::forget(image, existing(image, topic)?.id))
+        Command::AlterTopicConfig { topic, alteration }
+            if wanted_replicas::asks_to_stop_waiting(alteration) =>
+        {
+            Vec::from_iter(wanted_replicas::forget(
+                image,
+                existing_topic(image, topic)?.id,
+            ))
         }
         Command::AlterTopicConfig { topic, alteration } => {
             vec![alter_topic_config(image, topic, alteration, file)?]
@@ -126,14 +131,18 @@ fn decide(
             is_fenced,
         } => {
             let fenced = cluster::set_fenced(image, *node, *broker_epoch, *is_fenced, range)?;
-            let stop = clean_stops::with_fence(image, *node, *broker_epoch, *is_fenced, file);
-            stop.into_iter().chain(spread(image, fenced)).collect()
+            let stop = clean_stops::follow_fence(image, *node, *broker_epoch, *is_fenced, file);
+            stop.into_iter()
+                .chain(spread_leaders(image, fenced))
+                .collect()
         }
         Command::ChangeInSync { leader, changes } => {
             cluster::change_in_sync(image, *leader, changes)?
         }
         Command::Barrier => Vec::new(),
-        Command::BalanceLeaders => spread(image, availability::balance(image, file, range)?),
+        Command::BalanceLeaders => {
+            spread_leaders(image, availability::balance_leaders(image, file, range)?)
+        }
         Command::ReassignPartition {
             id,
             index,
@@ -164,7 +173,7 @@ fn decide(
         Command::Promote { raft_id } => members::promote(image, *raft_id)?,
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
         Command::FinalizeVersion { version } => versions::finalize(image, *version)?,
-        Command::RemoveNode { node } => members::release(image, *node, file)?,
+        Command::RemoveNode { node } => members::remove_unless_last_copy(image, *node, file)?,
         Command::Derived(command) => command.decide(image, file)?,
     })
 }
@@ -172,7 +181,7 @@ fn decide(
 /// Gives topics the replicas that they lack because the cluster was too small.
 fn add_missing_replicas(image: &Image, file: &NodeFile) -> Result<Vec<Change>, Refusal> {
     let settings = NodeSettings::resolve(&file.layers(image));
-    let added = reassignments::spread(image, |topic| {
+    let added = reassignments::grow_replication(image, |topic| {
         let replicas = if topic.name.starts_with("__transaction") {
             settings.transactions.state_log_replication_factor
         } else {
@@ -504,7 +513,7 @@ fn create_partitions(
     manual: Option<&[ManualPartition]>,
     file: &NodeFile,
 ) -> Result<Vec<Change>, Refusal> {
-    let topic = existing(image, name)?;
+    let topic = existing_topic(image, name)?;
     if topic.is_internal() {
         // The hash of a group's or transaction's id selects its partition.
         let message = format!(
@@ -574,11 +583,11 @@ fn alter_topic_config(
     alteration: &Alteration,
     file: &NodeFile,
 ) -> Result<Change, Refusal> {
-    let topic = existing(image, name)?;
+    let topic = existing_topic(image, name)?;
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
-    super::restore_holds::keep(&topic.configs, alteration, &mut configs);
+    super::restore_holds::carry_over_hold(&topic.configs, alteration, &mut configs);
     replication::check_caching(image, &configs)?;
     conditions::check(image, name, &configs)?;
     let replicas = if image.asks_for_majority(topic) {
@@ -591,7 +600,7 @@ fn alter_topic_config(
     };
     majority::check_topic(image, &configs, replicas.unwrap_or(usize::MAX))?;
     dead_letters::check_version(image, &configs)?;
-    check_internal(topic, &configs)?;
+    check_stays_compacted(topic, &configs)?;
     check_validation(image, name, &configs)?;
     topics::check_together(&configs)?;
     Ok(Change::TopicConfigsSet {
@@ -602,7 +611,7 @@ fn alter_topic_config(
 
 /// Checks that an internal topic stays compacted. The last record of each key is the state of a
 /// group or transaction, so retention must not delete that record.
-fn check_internal(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
+fn check_stays_compacted(topic: &Topic, configs: &ConfigMap) -> Result<(), Refusal> {
     let policy = configs.get("cleanup.policy");
     if !topic.is_internal() || policy.is_some_and(|policy| policy.trim() == "compact") {
         return Ok(());
@@ -626,7 +635,7 @@ fn check_validation(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(
     image.require_version(versions::SECOND_VERSION)
 }
 
-fn existing<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
+fn existing_topic<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
     image.topic(name).map(AsRef::as_ref).ok_or_else(|| {
         // The name may be invalid, so it is shortened and escaped.
         let shown: String = name.chars().take(topic_name::NAME_BYTES_MAX).collect();

@@ -98,7 +98,12 @@ impl Image {
 
     /// Whether producers should not wait for the follower on `node`: the leader cannot reach it, or
     /// it is slow or damaged. Producers would gain nothing if the leader is just as slow.
-    pub fn is_burden(&self, key: PartitionKey, place: &PartitionPlace, node: NodeId) -> bool {
+    pub fn holds_back_producers(
+        &self,
+        key: PartitionKey,
+        place: &PartitionPlace,
+        node: NodeId,
+    ) -> bool {
         let follower = self.replica_fitness(key, place, node);
         let leader = self.replica_fitness(key, place, place.leader);
         (follower == NodeAvailability::SlowDisk && leader < follower)
@@ -114,7 +119,7 @@ impl Image {
         in_sync_min: usize,
     ) -> Option<NodeId> {
         let mut replicas = place.in_sync.iter().copied();
-        let slow = replicas.find(|node| self.is_burden(key, place, *node));
+        let slow = replicas.find(|node| self.holds_back_producers(key, place, *node));
         slow.filter(|_| place.in_sync.len() > in_sync_min)
     }
 
@@ -136,7 +141,7 @@ impl Image {
 }
 
 /// Gives each partition of a `range` its best leader.
-pub(super) fn balance(
+pub(super) fn balance_leaders(
     image: &Image,
     file: &NodeFile,
     range: std::ops::Range<usize>,
@@ -179,7 +184,7 @@ fn cannot_give_up_slack(image: &Image, key: PartitionKey, place: &PartitionPlace
     let in_sync = place.in_sync.iter().copied();
     let mut followers = in_sync.filter(|node| *node != place.leader);
     let reaches_no_follower = place.in_sync.len() > 1 && followers.all(is_unreachable);
-    reaches_no_follower || eligible::waits(image, key, place)
+    reaches_no_follower || eligible::is_under_min_isr(image, key, place)
 }
 
 /// The place with a leader of better availability, or with the preferred leader. `None` if the
@@ -194,7 +199,7 @@ fn better_leader(
     let unneeded = reassignment.map_or_else(Vec::new, |it| it.unneeded(image, topic, place));
     // A late request of the leader may have added a replica after its disk failed.
     if image.replica_disk(place, place.leader) == DiskState::Failed {
-        return place.without_lost(place.leader, image);
+        return place.without_lost_replica(place.leader, image);
     }
     // A leader that has just restarted keeps its partitions, and a silent one loses them when it is
     // fenced. A leader that a reassignment no longer needs hands over by itself. But a leader with

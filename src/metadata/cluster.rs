@@ -84,7 +84,7 @@ impl PartitionPlace {
     /// If the node was the leader, the best remaining in-sync replica leads. If the node was alone
     /// in the ISR, an eligible replica in service leads. Returns `None` if the ISR stays as it is,
     /// because the node is not in the ISR or no other replica can lead.
-    pub(super) fn without(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
+    pub(super) fn without_isr_member(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
         if !self.in_sync.contains(&node) {
             return None;
         }
@@ -99,8 +99,8 @@ impl PartitionPlace {
                 return Some(self.led_by(any));
             }
         }
-        let Some(leader) = self.best_of(&in_sync, image) else {
-            let leader = self.best_of(&self.eligible_leaders, image)?;
+        let Some(leader) = self.best_leader_of(&in_sync, image) else {
+            let leader = self.best_leader_of(&self.eligible_leaders, image)?;
             return image.serves(leader).then(|| self.led_by(leader));
         };
         Some(PartitionPlace {
@@ -116,7 +116,7 @@ impl PartitionPlace {
         if !self.is_complete_on(node) {
             return None;
         }
-        let mut place = self.touched();
+        let mut place = self.in_next_partition_epoch();
         // The sort is stable and `false` sorts first, so only `node` moves.
         place.in_sync.sort_by_key(|other| *other == node);
         place.eligible_leaders.sort_by_key(|other| *other == node);
@@ -152,7 +152,7 @@ impl PartitionPlace {
     /// ISR becomes the only member of the ISR.
     pub(super) fn led_by(&self, leader: NodeId) -> PartitionPlace {
         let mut place = if self.in_sync.contains(&leader) {
-            self.touched()
+            self.in_next_partition_epoch()
         } else {
             self.with_in_sync(vec![leader])
         };
@@ -168,18 +168,22 @@ impl PartitionPlace {
         }
     }
 
-    /// As [`PartitionPlace::without`], for a node whose replica may have lost records. That replica
-    /// does not become or stay eligible. Rather than let it lead, the partition waits for an
-    /// eligible replica that is out of service.
-    pub(super) fn without_lost(&self, node: NodeId, image: &Image) -> Option<PartitionPlace> {
-        let mut place = if let Some(place) = self.without(node, image) {
+    /// As [`PartitionPlace::without_isr_member`], for a node whose replica may have lost records.
+    /// That replica does not become or stay eligible. Rather than let it lead, the partition waits
+    /// for an eligible replica that is out of service.
+    pub(super) fn without_lost_replica(
+        &self,
+        node: NodeId,
+        image: &Image,
+    ) -> Option<PartitionPlace> {
+        let mut place = if let Some(place) = self.without_isr_member(node, image) {
             place
         } else if self.leader == node
-            && let Some(eligible) = self.best_of(&self.eligible_leaders, image)
+            && let Some(eligible) = self.best_leader_of(&self.eligible_leaders, image)
         {
             self.led_by(eligible)
         } else if self.eligible_leaders.contains(&node) {
-            self.touched()
+            self.in_next_partition_epoch()
         } else {
             return None;
         };
@@ -206,12 +210,12 @@ impl PartitionPlace {
     }
 
     /// The same place in the next partition epoch.
-    pub(super) fn touched(&self) -> PartitionPlace {
+    pub(super) fn in_next_partition_epoch(&self) -> PartitionPlace {
         self.with_in_sync(self.in_sync.clone())
     }
 
     /// The best leader among `nodes`, by [`Image::leader_rank`]. Of equals, the first one wins.
-    fn best_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
+    fn best_leader_of(&self, nodes: &[NodeId], image: &Image) -> Option<NodeId> {
         let nodes = nodes.iter().copied();
         nodes.min_by_key(|node| image.leader_rank(self, *node))
     }
@@ -313,7 +317,7 @@ fn place_after_start(
     }
     let is_leader = place.leader == node && !place.in_sync.is_empty();
     if !directory.is_whole {
-        if let Some(place) = place.without_lost(node, image) {
+        if let Some(place) = place.without_lost_replica(node, image) {
             return Some(place);
         }
         // While a partition awaits logs, the others are compared with the log of its last leader.
@@ -386,7 +390,7 @@ pub(super) fn set_fenced(
     }
     if is_fenced {
         for (topic, index, place) in places::within(image, range) {
-            if let Some(place) = place.without(node, image) {
+            if let Some(place) = place.without_isr_member(node, image) {
                 let id = topic.id;
                 changes.push(Change::PartitionChanged { id, index, place });
             }
@@ -452,7 +456,7 @@ fn change_one_isr(image: &Image, leader: NodeId, request: &InSyncChange) -> Opti
         let place = if may_join(successor, broker_epoch) {
             place.succeeded_by(successor, request.hands_over)
         } else {
-            place.touched()
+            place.in_next_partition_epoch()
         };
         return Some(vec![Change::partition_changed(key, place)]);
     }

@@ -14,7 +14,6 @@
 
 use std::collections::BTreeSet;
 
-use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::quorum::COMMIT_QUORUM;
@@ -30,7 +29,7 @@ use super::versions::SECOND_VERSION;
 ///
 /// That concerns a changed partition with enough in-sync replicas, and each partition of a topic
 /// whose `min.insync.replicas` or commit quorum changes.
-pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
+pub(super) fn clear_outdated(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     let mut changed_partitions = BTreeSet::new();
     let mut reconfigured_topics = Vec::new();
     for change in &changes {
@@ -38,8 +37,8 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
             && let Some(topic) = image.topic_by_id(*id)
         {
             let defaults = image.safe_defaults_after(*id, &changes);
-            let is_other_minimum =
-                defaults.in_sync_min(configs, shared_minimum(image)) != minimum(image, topic);
+            let is_other_minimum = defaults.in_sync_min(configs, shared_minimum(image))
+                != in_sync_min_of(image, topic);
             if is_other_minimum || configs.get(COMMIT_QUORUM) != topic.configs.get(COMMIT_QUORUM) {
                 reconfigured_topics.push(topic);
             }
@@ -52,7 +51,7 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
                     topic: *id,
                     index: *index,
                 };
-                if are_optional(place) && !waits(image, key, place) {
+                if may_clear(place) && !is_under_min_isr(image, key, place) {
                     place.eligible_leaders.clear();
                 }
                 changed_partitions.insert((*id, *index));
@@ -63,7 +62,7 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
             } => {
                 let before = image.broker_configs(ConfigScope::Cluster);
                 let old_minimum = cluster_minimum(image);
-                let new_minimum = value_in(configs);
+                let new_minimum = configured_minimum(configs);
                 let is_other_minimum = |topic: &Topic| {
                     let defaults = image.safe_defaults(topic.id);
                     defaults.in_sync_min(&topic.configs, old_minimum)
@@ -82,7 +81,7 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
         .into_iter()
         .flat_map(|topic| places::of(topic));
     for (topic, index, place) in places {
-        if are_optional(place) && !changed_partitions.contains(&(topic.id, index)) {
+        if may_clear(place) && !changed_partitions.contains(&(topic.id, index)) {
             changes.push(Change::PartitionChanged {
                 id: topic.id,
                 index,
@@ -99,23 +98,23 @@ pub(super) fn bounded(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
 
 /// Whether the place has eligible replicas that the controller may clear. With slack, an election
 /// may need those replicas, so only the leader removes them.
-fn are_optional(place: &PartitionPlace) -> bool {
+fn may_clear(place: &PartitionPlace) -> bool {
     !place.eligible_leaders.is_empty() && place.slack.is_none()
 }
 
 /// Whether nothing can be committed in the partition until more replicas are in sync.
-pub(super) fn waits(image: &Image, key: PartitionKey, place: &PartitionPlace) -> bool {
+pub(super) fn is_under_min_isr(image: &Image, key: PartitionKey, place: &PartitionPlace) -> bool {
     let Some(topic) = image.topic_by_id(key.topic) else {
         return false;
     };
-    let least = minimum(image, topic).min(image.settled_replicas(key.topic, key.index));
+    let least = in_sync_min_of(image, topic).min(image.settled_replicas(key.topic, key.index));
     let least = least.max(image.majority(topic, key.index).unwrap_or(0));
     // The number of replicas bounds the minimum, and the end of a reassignment may lower it.
     place.in_sync.len() < least.min(place.replicas.len())
 }
 
 /// The lowest `min.insync.replicas` that any leader of the topic enforces.
-pub(super) fn minimum(image: &Image, topic: &Topic) -> usize {
+pub(super) fn in_sync_min_of(image: &Image, topic: &Topic) -> usize {
     let defaults = image.safe_defaults(topic.id);
     defaults.in_sync_min(&topic.configs, shared_minimum(image))
 }
@@ -129,11 +128,11 @@ fn shared_minimum(image: &Image) -> Option<usize> {
 
 /// The `min.insync.replicas` that was set for the whole cluster.
 pub(super) fn cluster_minimum(image: &Image) -> Option<usize> {
-    value_in(image.broker_configs(ConfigScope::Cluster)?)
+    configured_minimum(image.broker_configs(ConfigScope::Cluster)?)
 }
 
 /// The `min.insync.replicas` among these settings.
-pub(super) fn value_in(configs: &ConfigMap) -> Option<usize> {
+pub(super) fn configured_minimum(configs: &ConfigMap) -> Option<usize> {
     configs.get(IN_SYNC_MIN)?.trim().parse().ok()
 }
 

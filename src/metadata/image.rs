@@ -88,12 +88,12 @@ impl PartitionPlace {
 
     /// Whether this place can replace `before`: epochs never go back. Lanes are not compared. In
     /// the deltas that a snapshot skips, a replica may have left its node and come back.
-    fn follows(&self, before: &PartitionPlace) -> bool {
+    fn can_follow(&self, before: &PartitionPlace) -> bool {
         self.leader_epoch >= before.leader_epoch && self.partition_epoch > before.partition_epoch
     }
 
     /// Whether each node has at most one replica, and the leader has one.
-    fn is_sound(&self) -> bool {
+    fn is_well_formed(&self) -> bool {
         let repeats_a_node = |position: usize| {
             let node = self.replicas[position].node;
             let earlier = &self.replicas[..position];
@@ -233,10 +233,10 @@ impl Image {
 
     /// All topics, by name.
     pub fn topics(&self) -> impl ExactSizeIterator<Item = &Rc<Topic>> {
-        self.names.values().map(|id| self.named(*id))
+        self.names.values().map(|id| self.existing_topic(*id))
     }
 
-    fn named(&self, id: TopicId) -> &Rc<Topic> {
+    fn existing_topic(&self, id: TopicId) -> &Rc<Topic> {
         self.topics.get(&id).expect("the topic exists")
     }
 
@@ -245,18 +245,15 @@ impl Image {
         use std::ops::Bound::{Included, Unbounded};
         self.names
             .range::<str, _>((Included(first), Unbounded))
-            .map(|(_, id)| self.named(*id))
+            .map(|(_, id)| self.existing_topic(*id))
     }
 
     /// The topics whose names sort after `name`, in that order.
-    pub fn topics_behind<'a>(
-        &'a self,
-        name: &str,
-    ) -> impl Iterator<Item = &'a Rc<Topic>> + use<'a> {
+    pub fn topics_after<'a>(&'a self, name: &str) -> impl Iterator<Item = &'a Rc<Topic>> + use<'a> {
         use std::ops::Bound::{Excluded, Unbounded};
         self.names
             .range::<str, _>((Excluded(name), Unbounded))
-            .map(|(_, id)| self.named(*id))
+            .map(|(_, id)| self.existing_topic(*id))
     }
 
     /// Another topic whose name differs from `name` only in `.` and `_`. Both would have the same
@@ -420,7 +417,7 @@ impl Image {
         assert!(index >= self.index, "the metadata index never goes back");
         while !bytes.is_empty() {
             let change = Change::take(&mut bytes)?;
-            self.admits(&change).map_err(RecordError::Misfit)?;
+            self.check_change(&change).map_err(RecordError::Misfit)?;
             self.absorb_change(&change);
         }
         self.index = index;
@@ -432,7 +429,7 @@ impl Image {
     ///
     /// # Errors
     /// [`RecordError::Misfit`].
-    pub fn leads_to(&self, newer: &Image) -> Result<(), RecordError> {
+    pub fn check_same_history(&self, newer: &Image) -> Result<(), RecordError> {
         // Identifies one start of a node. The first piece of a large registration carries the
         // inverted incarnation, so both forms must compare equal.
         let start_id = |registration: &Registration| {
@@ -454,7 +451,7 @@ impl Image {
         }
         let mut image = self.clone();
         for change in &self.difference(newer).changes {
-            image.admits(change).map_err(RecordError::Misfit)?;
+            image.check_change(change).map_err(RecordError::Misfit)?;
             image.absorb_change(change);
         }
         Ok(())
@@ -464,8 +461,9 @@ impl Image {
     ///
     /// # Errors
     /// The reason why it cannot.
-    fn admits(&self, change: &Change) -> Result<(), &'static str> {
-        let fits = |places: &[PartitionPlace]| places.iter().all(|place| self.has_room_for(place));
+    fn check_change(&self, change: &Change) -> Result<(), &'static str> {
+        let fits =
+            |places: &[PartitionPlace]| places.iter().all(|place| self.is_valid_place(place));
         let known = |id: &TopicId| self.topics.get(id);
         match change {
             _ if change.version() > self.version() => {
@@ -485,13 +483,13 @@ impl Image {
             {
                 Err("a partition is on a lane that does not exist, or has no leader")
             }
-            Change::PartitionChanged { place, .. } if !self.has_room_for(place) => {
+            Change::PartitionChanged { place, .. } if !self.is_valid_place(place) => {
                 Err("a partition moves to a lane that does not exist, or has no leader")
             }
             Change::PartitionChanged { id, index, place } => {
                 match known(id).and_then(|topic| topic.partition(*index)) {
                     None => Err("a partition changes that does not exist"),
-                    Some(before) if !place.follows(before) => {
+                    Some(before) if !place.can_follow(before) => {
                         Err("a partition's epoch goes back, or a replica changes its lane")
                     }
                     Some(_) => Ok(()),
@@ -538,15 +536,15 @@ impl Image {
     }
 
     /// Whether the place is well-formed, and the lane of each replica exists.
-    fn has_room_for(&self, place: &PartitionPlace) -> bool {
+    fn is_valid_place(&self, place: &PartitionPlace) -> bool {
         let has_lane = |replica: &Replica| {
             usize::from(replica.lane) < self.lane_partitions(replica.node).len()
         };
-        place.is_sound() && place.replicas.iter().all(has_lane)
+        place.is_well_formed() && place.replicas.iter().all(has_lane)
     }
 
     fn absorb_change(&mut self, change: &Change) {
-        assert_eq!(self.admits(change), Ok(()), "{change:?}");
+        assert_eq!(self.check_change(change), Ok(()), "{change:?}");
         match change {
             Change::TopicCreated {
                 name,
@@ -562,7 +560,7 @@ impl Image {
                 self.change_partition(*id, *index, place);
             }
             Change::TopicConfigsSet { id, configs } => {
-                self.changed(*id).configs.clone_from(configs);
+                self.topic_mut(*id).configs.clone_from(configs);
             }
             Change::BrokerConfigsSet { scope, configs } => {
                 if configs.is_empty() {
@@ -618,7 +616,7 @@ impl Image {
             .registration(node)
             .is_some_and(|old| old.rack != registration.rack);
         if changes_rack {
-            self.toggle_racks(node);
+            self.toggle_racks_hashes(node);
         }
         let entry = self.nodes.entry(node).or_default();
         let lanes = usize::from(registration.lanes);
@@ -626,7 +624,7 @@ impl Image {
         entry.lane_first_replicas.resize(lanes, 0);
         entry.registration = registration.clone();
         if changes_rack {
-            self.toggle_racks(node);
+            self.toggle_racks_hashes(node);
             self.racks_have_changed = true;
         }
     }
@@ -634,32 +632,32 @@ impl Image {
     /// Toggles (XOR) the partitions with a replica on `node` in the `racks_hash` of their topics.
     /// One call before the node changes its rack removes their old hashes, and one call afterwards
     /// adds the new ones.
-    fn toggle_racks(&mut self, node: NodeId) {
+    fn toggle_racks_hashes(&mut self, node: NodeId) {
         for id in self.topics.keys().copied().collect::<Vec<_>>() {
             let mut hash = 0;
-            for (index, place) in (0..).zip(&self.named(id).partitions) {
+            for (index, place) in (0..).zip(&self.existing_topic(id).partitions) {
                 if place.lane_on(node).is_some() {
                     hash ^= racks::hash(self, index, [place]);
                 }
             }
             if hash != 0 {
-                self.changed(id).racks_hash ^= hash;
+                self.topic_mut(id).racks_hash ^= hash;
             }
         }
     }
 
     fn change_partition(&mut self, id: TopicId, index: i32, place: &PartitionPlace) {
-        let changed = self.changed(id).partition_mut(index);
+        let changed = self.topic_mut(id).partition_mut(index);
         let changed = changed.expect("only a partition that exists is changed");
         let before = std::mem::replace(changed, place.clone());
         if before.replicas != place.replicas {
             let old = racks::hash(self, index, [&before]);
             let new = racks::hash(self, index, [place]);
-            self.changed(id).racks_hash ^= old ^ new;
+            self.topic_mut(id).racks_hash ^= old ^ new;
             self.racks_have_changed |= old != new;
         }
-        self.count(&[before], |lane| lane - 1);
-        self.count(std::slice::from_ref(place), |lane| lane + 1);
+        self.update_lane_counts(&[before], |lane| lane - 1);
+        self.update_lane_counts(std::slice::from_ref(place), |lane| lane + 1);
     }
 
     fn create_topic(
@@ -677,7 +675,7 @@ impl Image {
             configs: configs.clone(),
             racks_hash: racks::hash(self, 0, partitions),
         };
-        self.count(&topic.partitions, |lane| lane + 1);
+        self.update_lane_counts(&topic.partitions, |lane| lane + 1);
         self.partition_count += partitions.len();
         if name.contains(['.', '_']) {
             self.unified
@@ -693,29 +691,33 @@ impl Image {
         let topic = topic.expect("only a topic that exists is deleted");
         self.names.remove(&topic.name);
         self.unified.remove(&topic_name::unified(&topic.name));
-        self.count(&topic.partitions, |lane| lane - 1);
+        self.update_lane_counts(&topic.partitions, |lane| lane - 1);
         self.partition_count -= topic.partitions.len();
         self.reassignments.retain(|(topic, _), _| *topic != id);
         self.deleted_topics.insert(id);
     }
 
     fn add_partitions(&mut self, id: TopicId, added: &[PartitionPlace]) {
-        let first = self.named(id).partition_count();
-        self.changed(id).racks_hash ^= racks::hash(self, first, added);
-        self.changed(id).partitions.extend_from_slice(added);
-        self.count(added, |lane| lane + 1);
+        let first = self.existing_topic(id).partition_count();
+        self.topic_mut(id).racks_hash ^= racks::hash(self, first, added);
+        self.topic_mut(id).partitions.extend_from_slice(added);
+        self.update_lane_counts(added, |lane| lane + 1);
         self.partition_count += added.len();
     }
 
     /// A topic, for a change. The topic is copied only if a request or another image still refers
     /// to it.
-    fn changed(&mut self, id: TopicId) -> &mut Topic {
+    fn topic_mut(&mut self, id: TopicId) -> &mut Topic {
         let topic = self.topics.get_mut(&id);
         Rc::make_mut(topic.expect("only a topic that exists is changed"))
     }
 
     /// Applies `change` to the partition count of each lane with a replica of `partitions`.
-    fn count(&mut self, partitions: &[PartitionPlace], change: impl Fn(usize) -> usize) {
+    fn update_lane_counts(
+        &mut self,
+        partitions: &[PartitionPlace],
+        change: impl Fn(usize) -> usize,
+    ) {
         let replicas = partitions.iter();
         for (rank, replica) in replicas.flat_map(|place| place.replicas.iter().enumerate()) {
             let node = self.nodes.get_mut(&replica.node);

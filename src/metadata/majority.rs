@@ -176,7 +176,7 @@ impl Decide for SetSlack {
                 && place.leader_epoch == wanted.leader_epoch
                 && place.partition_epoch == wanted.partition_epoch
                 && usize::from(replicas) < place.in_sync.len();
-            let mut place = place.touched();
+            let mut place = place.in_next_partition_epoch();
             place.eligible_leaders.clear();
             place.slack = (replicas > 0).then_some(PlacedSlack {
                 replicas,

@@ -59,7 +59,7 @@ pub(super) fn join(image: &Image, joining: &JoinRequest) -> Result<Vec<Change>, 
         return Ok(set_members(voters, observers));
     }
     super::admission::check_join(image)?;
-    let node = number(image, *node, address)?;
+    let node = choose_node_id(image, *node, address)?;
     let others = image.members().filter(|member| member.node != node);
     if others.count() >= MEMBERS_MAX {
         return Err(Refusal::new(
@@ -105,7 +105,7 @@ fn set_members(voters: Vec<Member>, observers: Vec<Member>) -> Vec<Change> {
 }
 
 /// The id for a node that joins at `address`. `wanted` is the id in the node's settings.
-fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId, Refusal> {
+fn choose_node_id(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId, Refusal> {
     let refused = |message| Err(Refusal::new(ErrorCode::InvalidRegistration, message));
     // A stopped member keeps its address, even if another member has moved there. So several may
     // match: prefer the member with the wanted id, and then a stopped one.
@@ -123,11 +123,11 @@ fn number(image: &Image, wanted: Option<NodeId>, address: &str) -> Result<NodeId
         (Some(node), _) => Ok(node),
         // The same machine returns with another disk.
         (None, Some(before)) => Ok(before.node),
-        (None, None) => free_number(image),
+        (None, None) => free_node_id(image),
     }
 }
 
-fn free_number(image: &Image) -> Result<NodeId, Refusal> {
+fn free_node_id(image: &Image) -> Result<NodeId, Refusal> {
     let is_free = |node: &NodeId| {
         image.registration(*node).is_none() && image.members().all(|member| member.node != *node)
     };
@@ -145,7 +145,7 @@ fn forget_replicas(image: &Image, node: NodeId) -> Result<Vec<Change>, Refusal> 
         if place.in_sync.is_empty() && place.leader == node {
             return (place.replicas.len() > 1).then(|| place.offline_without(node));
         }
-        place.without_lost(node, image)
+        place.without_lost_replica(node, image)
     };
     let is_only_copy = |place: &PartitionPlace| {
         place.in_sync == [node] && without_node(place).is_none_or(|after| after.in_sync == [node])
@@ -246,7 +246,7 @@ fn check_majority(image: &Image, voters: &[Member], node: NodeId) -> Result<(), 
 }
 
 /// As [`remove`], but refuses a node with a former replica that may be the last copy of records.
-pub(super) fn release(
+pub(super) fn remove_unless_last_copy(
     image: &Image,
     node: NodeId,
     file: &NodeFile,
@@ -356,7 +356,7 @@ pub fn spread_votes(image: &Image, controller: NodeId) -> Option<crate::Command>
         .max_by_key(|node| rack_votes(*node))?;
     let most_votes = rack_votes(node);
     let is_crowded = most_votes >= 2 && 2 * most_votes >= voters.len();
-    if !is_crowded || !nodes().all(|node| is_fit(image, node)) {
+    if !is_crowded || !nodes().all(|node| is_fit_to_vote(image, node)) {
         return None;
     }
     if voters.len().is_multiple_of(2) {
@@ -372,7 +372,7 @@ pub fn spread_votes(image: &Image, controller: NodeId) -> Option<crate::Command>
     })
 }
 
-fn is_fit(image: &Image, node: NodeId) -> bool {
+fn is_fit_to_vote(image: &Image, node: NodeId) -> bool {
     image.voter_availability(node) == crate::NodeAvailability::Full
 }
 
@@ -380,7 +380,8 @@ fn is_fit(image: &Image, node: NodeId) -> bool {
 /// not counted.
 fn best_observer(image: &Image, dead: Option<NodeId>) -> Option<&Member> {
     let observers = image.observers().iter();
-    let ready = observers.filter(|it| !image.is_set(it.node, NO_VOTE) && is_fit(image, it.node));
+    let ready =
+        observers.filter(|it| !image.is_set(it.node, NO_VOTE) && is_fit_to_vote(image, it.node));
     ready.min_by_key(|it| votes_in_rack(image, it.node, dead))
 }
 
@@ -525,7 +526,7 @@ mod tests {
         assert!(image.is_led(image.topic("t").unwrap().partition(0).unwrap()));
         fence(&mut image, 2, true);
         for (wanted, expected) in [(Some(1), 1), (Some(2), 2), (None, 2)] {
-            let found = number(&image, wanted.map(NodeId), "10.0.0.2:1");
+            let found = choose_node_id(&image, wanted.map(NodeId), "10.0.0.2:1");
             assert_eq!(found, Ok(NodeId(expected)));
         }
     }

@@ -41,11 +41,11 @@ pub(super) struct Placement<'a> {
     next: usize,
     /// The number of partitions that this command has placed.
     placed: usize,
-    lanes: BTreeMap<NodeId, Turn<'a>>,
+    lanes: BTreeMap<NodeId, LaneChooser<'a>>,
 }
 
 /// Chooses lanes of one node, round-robin. Each list is indexed by lane.
-struct Turn<'a> {
+struct LaneChooser<'a> {
     /// The number of replicas before this command.
     replicas: &'a [usize],
     /// The number of replicas of rank 0 before this command.
@@ -58,9 +58,9 @@ struct Turn<'a> {
     given_by_rank: Vec<Vec<usize>>,
 }
 
-impl<'a> Turn<'a> {
-    fn of(replicas: &'a [usize], first_replicas: &'a [usize]) -> Turn<'a> {
-        Turn {
+impl<'a> LaneChooser<'a> {
+    fn new(replicas: &'a [usize], first_replicas: &'a [usize]) -> LaneChooser<'a> {
+        LaneChooser {
             replicas,
             first_replicas,
             fitness: vec![NodeAvailability::Full; replicas.len()],
@@ -70,7 +70,7 @@ impl<'a> Turn<'a> {
     }
 
     /// Chooses the lane for a replica of this rank, and counts the replica there.
-    fn take(&mut self, rank: usize) -> u16 {
+    fn choose(&mut self, rank: usize) -> u16 {
         let lanes = self.replicas.len();
         if self.given_by_rank.len() <= rank {
             self.given_by_rank.resize(rank + 1, vec![0; lanes]);
@@ -105,11 +105,12 @@ impl Placement<'_> {
             .map(|(node, _)| image.node_fitness(node))
             .min();
         for (node, registration) in image.nodes() {
-            let mut turn = Turn::of(image.lane_partitions(node), image.lane_first_replicas(node));
-            for (lane, fitness) in (0..).zip(&mut turn.fitness) {
+            let mut chooser =
+                LaneChooser::new(image.lane_partitions(node), image.lane_first_replicas(node));
+            for (lane, fitness) in (0..).zip(&mut chooser.fitness) {
                 *fitness = image.lane_fitness(node, lane);
             }
-            lanes.insert(node, turn);
+            lanes.insert(node, chooser);
             let fitness = image.node_fitness(node);
             if fitness != NodeAvailability::OutOfService && Some(fitness) == best {
                 let rack = registration.rack.as_deref();
@@ -225,12 +226,12 @@ impl Placement<'_> {
     /// have the same large number of lanes, and that lane of `node` is fully available.
     fn aligned_lane(&mut self, node: NodeId, first: Replica) -> Option<u16> {
         let lanes = self.image.lane_partitions(first.node).len();
-        let turn = self.lanes.get_mut(&node)?;
-        let is_fit = turn.fitness.get(usize::from(first.lane)) == Some(&NodeAvailability::Full);
-        if lanes < ALIGNED_LANES_MIN || turn.given.len() != lanes || !is_fit {
+        let chooser = self.lanes.get_mut(&node)?;
+        let is_fit = chooser.fitness.get(usize::from(first.lane)) == Some(&NodeAvailability::Full);
+        if lanes < ALIGNED_LANES_MIN || chooser.given.len() != lanes || !is_fit {
             return None;
         }
-        turn.given[usize::from(first.lane)] += 1;
+        chooser.given[usize::from(first.lane)] += 1;
         Some(first.lane)
     }
 
@@ -239,9 +240,10 @@ impl Placement<'_> {
     /// # Panics
     /// If the node is not registered.
     pub(super) fn lane(&mut self, node: NodeId, rank: usize) -> u16 {
-        let turn = self.lanes.get_mut(&node);
-        turn.expect("only nodes that are registered get partitions")
-            .take(rank)
+        let chooser = self.lanes.get_mut(&node);
+        chooser
+            .expect("only nodes that are registered get partitions")
+            .choose(rank)
     }
 }
 
@@ -280,8 +282,8 @@ mod tests {
     fn lanes_take_turns_from_the_least_loaded_on() {
         // Proves the order of the lanes, and that the lowest of equally loaded lanes is the first.
         let lanes = |load: &[usize], count: usize| -> Vec<u16> {
-            let mut turn = Turn::of(load, load);
-            (0..count).map(|_| turn.take(0)).collect()
+            let mut chooser = LaneChooser::new(load, load);
+            (0..count).map(|_| chooser.choose(0)).collect()
         };
         assert_eq!(lanes(&[0, 0, 0], 4), [0, 1, 2, 0]);
         assert_eq!(lanes(&[3, 1, 2], 4), [1, 2, 0, 1]);

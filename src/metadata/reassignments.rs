@@ -24,7 +24,7 @@ use streambus_settings::cluster::MAINTENANCE;
 use super::availability::NodeAvailability;
 use super::command::Refusal;
 use super::delta::Change;
-use super::eligible::{IN_SYNC_MIN, minimum};
+use super::eligible::{IN_SYNC_MIN, in_sync_min_of};
 use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
@@ -73,7 +73,7 @@ impl Reassignment {
         if image.is_leaving_tier(topic.id) {
             return Vec::new();
         }
-        if self.has_caught_up(image, place, in_sync_min.max(minimum(image, topic))) {
+        if self.has_caught_up(image, place, in_sync_min.max(in_sync_min_of(image, topic))) {
             return self.removing(place).collect();
         }
         if !self.has_enough_replicas(image, topic, place) {
@@ -87,7 +87,7 @@ impl Reassignment {
     fn has_enough_replicas(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> bool {
         let stays = |node: &&NodeId| self.target.contains(node) || self.before.contains(node);
         let complete = || place.in_sync.iter().chain(&place.eligible_leaders);
-        let least = minimum(image, topic).min(self.before.len());
+        let least = in_sync_min_of(image, topic).min(self.before.len());
         place.in_sync.iter().any(|node| stays(&node))
             && complete().filter(stays).count() >= least.min(complete().count())
     }
@@ -108,7 +108,7 @@ impl Reassignment {
     /// the order, waits for no replica.
     fn has_arrived(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> bool {
         let keeps_all = self.target.len() == self.before.len() && self.adding().next().is_none();
-        keeps_all || self.has_caught_up(image, place, minimum(image, topic))
+        keeps_all || self.has_caught_up(image, place, in_sync_min_of(image, topic))
     }
 }
 
@@ -365,7 +365,7 @@ fn advance(
 
 /// Gives topics more replicas after nodes have joined: the topics with a stored replication factor,
 /// and the internal ones. `internal_factor` returns the wanted factor of an internal topic.
-pub(super) fn spread(
+pub(super) fn grow_replication(
     image: &Image,
     internal_factor: impl Fn(&Topic) -> usize,
 ) -> Result<Vec<Change>, Refusal> {
@@ -480,7 +480,7 @@ pub(super) fn elect_former(
     // No replica counts as complete any more, not even the one on the winner's node.
     let mut elected = place.offline(former.node);
     elected.in_sync.push(former.node);
-    let ended_move = core_moves::give_up(image, key, former.node, &mut elected);
+    let ended_move = core_moves::cancel_move(image, key, former.node, &mut elected);
     let mut replicas = elected.replicas.iter_mut();
     let removal = if let Some(own) = replicas.find(|replica| replica.node == former.node) {
         *own = former;

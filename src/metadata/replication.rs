@@ -31,7 +31,7 @@ impl Image {
             return false;
         }
         let replicas = self.settled_replicas(topic.id, index);
-        caching::obstacle(&topic.name, replicas, eligible::minimum(self, topic)).is_none()
+        caching::obstacle(&topic.name, replicas, eligible::in_sync_min_of(self, topic)).is_none()
     }
 
     /// The replication factor of a new topic if `default.replication.factor` is not set. Fenced
@@ -72,12 +72,15 @@ pub(super) fn default_factor(image: &Image, file: &NodeFile) -> usize {
 pub(super) fn safe_in_sync_min(image: &Image, file: &NodeFile, replicas: usize) -> Option<u32> {
     let of_file = (ConfigScope::Node(file.node), &*file.settings);
     let mut sources = image.broker_config_scopes().chain([of_file]);
-    let is_ruled_out = sources.any(|(scope, configs)| match eligible::value_in(configs) {
-        None => false,
-        // As the topic's own value, the default would hide the operator's.
-        Some(_) if image.version() < SIXTH_VERSION => true,
-        Some(chosen) => scope != ConfigScope::Cluster && chosen < SAFE_IN_SYNC as usize,
-    });
+    let is_ruled_out =
+        sources.any(
+            |(scope, configs)| match eligible::configured_minimum(configs) {
+                None => false,
+                // As the topic's own value, the default would hide the operator's.
+                Some(_) if image.version() < SIXTH_VERSION => true,
+                Some(chosen) => scope != ConfigScope::Cluster && chosen < SAFE_IN_SYNC as usize,
+            },
+        );
     (replicas >= SAFE_REPLICAS && !is_ruled_out).then_some(SAFE_IN_SYNC)
 }
 

@@ -39,7 +39,7 @@ impl Image {
 
 /// Copies a topic's hold into `after` if a client replaces all settings. Such a client knows
 /// nothing of the hold, and must not end it.
-pub(crate) fn keep(before: &ConfigMap, alteration: &Alteration, after: &mut ConfigMap) {
+pub(crate) fn carry_over_hold(before: &ConfigMap, alteration: &Alteration, after: &mut ConfigMap) {
     if let (Alteration::Replace(_), Some(hold)) = (alteration, before.get(RESTORE_HOLD)) {
         after.entry(RESTORE_HOLD.to_owned()).or_insert(hold.clone());
     }

@@ -14,7 +14,7 @@ const IN_ORDER_MAX: usize = 3;
 
 /// Rewrites the elections in `changes`, so that equally good nodes take turns as the new leader.
 /// The election of a preferred leader stays as it is.
-pub(crate) fn spread(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
+pub(crate) fn spread_leaders(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
     // In the first version, only its place at the back keeps an older copy from leading.
     if image.version() < SECOND_VERSION {
         return changes;

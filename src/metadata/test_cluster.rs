@@ -101,7 +101,7 @@ impl TestCluster {
     }
 
     pub(crate) fn decide(&mut self, command: &Command) -> Result<(), Refusal> {
-        let delta = self.0.judge(command)?;
+        let delta = self.0.dry_run(command)?;
         self.0.absorb(&delta);
         Ok(())
     }

@@ -18,7 +18,7 @@ impl NodeView {
     /// rate applies to the followers of this partition.
     pub fn sending_rate(&self, topic: &Topic, index: i32) -> Option<u64> {
         let rate = limit(self.settings().cluster.catch_up_bytes_per_second)?;
-        let is_listed = self.lists(topic, LEADER_REPLICAS, index, self.node());
+        let is_listed = self.lists_replica(topic, LEADER_REPLICAS, index, self.node());
         is_listed.then_some(rate)
     }
 
@@ -28,7 +28,7 @@ impl NodeView {
         let mut scopes = [ConfigScope::Node(follower), ConfigScope::Cluster].into_iter();
         let rate = scopes.find_map(|scope| self.broker_configs(scope)?.get(FOLLOWER_RATE));
         let rate = rate.and_then(|rate| limit(rate.trim().parse().ok()?));
-        let rate = rate.filter(|_| self.lists(topic, FOLLOWER_REPLICAS, index, follower));
+        let rate = rate.filter(|_| self.lists_replica(topic, FOLLOWER_REPLICAS, index, follower));
         let of_rebalance = self.rebalance_rate(topic, index, follower);
         rate.into_iter().chain(of_rebalance).min()
     }
@@ -43,7 +43,7 @@ impl NodeView {
 
 impl Image {
     /// Whether the topic's setting `list` names the replica of partition `index` on `node`.
-    fn lists(&self, topic: &Topic, list: &str, index: i32, node: NodeId) -> bool {
+    fn lists_replica(&self, topic: &Topic, list: &str, index: i32, node: NodeId) -> bool {
         let names_it = |item: &str| match item.trim().split_once(':') {
             Some((partition, broker)) => {
                 partition.parse() == Ok(index)

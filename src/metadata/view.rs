@@ -168,10 +168,10 @@ impl NodeView {
         let of = |scope| self.broker_configs(scope).cloned().unwrap_or_default();
         let mut node = of(ConfigScope::Node(node));
         let mut cluster = of(ConfigScope::Cluster);
-        if eligible::value_in(&node) < eligible::value_in(&cluster) {
+        if eligible::configured_minimum(&node) < eligible::configured_minimum(&cluster) {
             node.remove(IN_SYNC_MIN);
         }
-        let of_file = eligible::value_in(&self.file.settings).unwrap_or(1);
+        let of_file = eligible::configured_minimum(&self.file.settings).unwrap_or(1);
         let shared = cluster.entry(IN_SYNC_MIN.to_owned());
         shared.or_insert_with(|| of_file.to_string());
         ShownSettings { node, cluster }
@@ -181,7 +181,7 @@ impl NodeView {
     ///
     /// # Errors
     /// See [`apply`].
-    pub fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
+    pub fn dry_run(&self, command: &Command) -> Result<Delta, Refusal> {
         apply(&self.image, command, &self.file)
     }
 

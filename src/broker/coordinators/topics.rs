@@ -46,7 +46,7 @@ impl Topics for ImageTopics<'_> {
     }
 
     fn names_after<'a>(&'a self, name: &str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
-        let behind = self.0.topics_behind(&self.stored(name));
+        let behind = self.0.topics_after(&self.stored(name));
         // A tenant's topics follow each other, and those of the default tenant lie around them.
         let near = behind.take_while(|topic| self.1.is_none() || topic.tenant() == self.1);
         Box::new(near.filter_map(|topic| Some(self.own(topic)?.name)))

@@ -91,7 +91,7 @@ pub fn image(topics: &[(&str, i32)]) -> NodeView {
             },
             configs: Vec::new(),
         };
-        let delta = image.judge(&command).expect("a good topic");
+        let delta = image.dry_run(&command).expect("a good topic");
         image.absorb(&delta);
     }
     image
@@ -247,7 +247,7 @@ impl TestHost {
 impl Submit for TestHost {
     async fn submit(&self, command: Command) -> Decision {
         self.submitted.set(self.submitted.get() + 1);
-        let delta = self.image.borrow().judge(&command)?;
+        let delta = self.image.borrow().dry_run(&command)?;
         self.image.borrow_mut().absorb(&delta);
         Ok(Arc::new(delta))
     }

@@ -71,13 +71,13 @@ fn create(name: &str, byte: u8, layout: Layout, configs: &[(&str, Option<&str>)]
 }
 
 fn done(image: &mut NodeView, command: &Command) -> Delta {
-    let delta = image.judge(command).expect("the command is good");
+    let delta = image.dry_run(command).expect("the command is good");
     image.absorb(&delta);
     delta
 }
 
 fn refused(image: &NodeView, command: &Command) -> Refusal {
-    image.judge(command).expect_err("the command is bad")
+    image.dry_run(command).expect_err("the command is bad")
 }
 
 fn expect(image: &NodeView, command: &Command, code: ErrorCode, part: &str) {

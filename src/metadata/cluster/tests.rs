@@ -4,7 +4,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use super::*;
 use crate::commands::SuspectNode;
-use crate::eligible::{IN_SYNC_MIN, bounded};
+use crate::eligible::{IN_SYNC_MIN, clear_outdated};
 use crate::tables::UncleanElection;
 use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, availability};
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
@@ -79,7 +79,7 @@ fn fence(image: &mut Image, node: u16, is_fenced: bool) {
     let epoch = epoch_of(image, node);
     // It is refused if nothing would change.
     if let Ok(changes) = set_fenced(image, NodeId(node), epoch, is_fenced, places::ALL) {
-        let changes = bounded(image, changes);
+        let changes = clear_outdated(image, changes);
         absorb(image, changes);
     }
 }
@@ -347,7 +347,7 @@ fn balance(image: &Image) -> Result<Vec<Change>, Refusal> {
         settings: ConfigMap::new().into(),
         limits: Limits::default(),
     };
-    availability::balance(image, &file, places::ALL)
+    availability::balance_leaders(image, &file, places::ALL)
 }
 
 /// Gives the topic one setting, and balances until nothing changes.
@@ -528,7 +528,7 @@ fn a_replica_is_eligible_only_while_nothing_is_committed_without_it() {
         id: TOPIC,
         configs: ConfigMap::new(),
     };
-    let changes = bounded(&image, vec![change]);
+    let changes = clear_outdated(&image, vec![change]);
     absorb(&mut image, changes);
     assert_eq!(eligible(&image), []);
 
@@ -550,7 +550,7 @@ fn a_replica_is_eligible_only_while_nothing_is_committed_without_it() {
         hands_over: false,
     };
     let changes = change_in_sync(&image, NodeId(2), &[wanted]).unwrap();
-    let changes = bounded(&image, changes);
+    let changes = clear_outdated(&image, changes);
     absorb(&mut image, changes);
     assert_eq!(eligible(&image), []);
 }

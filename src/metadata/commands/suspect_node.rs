@@ -27,7 +27,7 @@ impl Decide for SuspectNode {
         }
         let changes = places::all(image).filter_map(|(topic, index, place)| {
             let id = topic.id;
-            let place = place.without_lost(self.node, image)?;
+            let place = place.without_lost_replica(self.node, image)?;
             Some(Change::PartitionChanged { id, index, place })
         });
         // The previous start of the node may still be unfenced. Leaders would then add the replicas

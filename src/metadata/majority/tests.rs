@@ -53,7 +53,7 @@ fn a_topic_that_is_left_with_two_replicas_takes_other_settings() {
     let mut cluster = TestCluster::with_slack();
     let id = KEY.topic;
     let index = KEY.index;
-    let mut place = cluster.place().touched();
+    let mut place = cluster.place().in_next_partition_epoch();
     place.replicas.truncate(2);
     place.in_sync.truncate(2);
     cluster.absorb(Change::PartitionChanged { id, index, place });

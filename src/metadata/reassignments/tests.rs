@@ -286,7 +286,7 @@ fn balancing_does_not_undo_a_reassignment() {
         settings: ConfigMap::new().into(),
         limits: crate::Limits::default(),
     };
-    assert!(crate::availability::balance(&image, &file, crate::places::ALL).is_err());
+    assert!(crate::availability::balance_leaders(&image, &file, crate::places::ALL).is_err());
 }
 
 #[test]
@@ -315,7 +315,7 @@ fn the_brokers_own_topics_grow_with_the_cluster() {
         ("__consumer_offsets", 1, None),
     ] {
         let mut image = cluster(name, &[2]);
-        let spread = spread(&image, |_| wanted);
+        let spread = grow_replication(&image, |_| wanted);
         assert_eq!(spread.is_ok(), replicas.is_some(), "{name} {wanted}");
         if let Ok(changes) = spread {
             absorb(&mut image, changes);

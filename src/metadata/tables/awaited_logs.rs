@@ -126,7 +126,7 @@ impl Decide for LoseCache {
             if !place.is_complete_on(self.node) {
                 continue;
             }
-            if let Some(place) = place.without_lost(self.node, image) {
+            if let Some(place) = place.without_lost_replica(self.node, image) {
                 changes.push(Change::PartitionChanged { id, index, place });
             } else {
                 let place = place.offline(self.node);
@@ -138,7 +138,7 @@ impl Decide for LoseCache {
                 changes.push(Change::put((id, index), awaited));
             }
         }
-        Ok(successors::spread(image, changes))
+        Ok(successors::spread_leaders(image, changes))
     }
 }
 

@@ -32,7 +32,7 @@ impl Image {
 ///
 /// A stop is clean if the node itself is the `sender` of the command. That test also holds for the
 /// controller's node, because the controller never fences its own node for missed heartbeats.
-pub(crate) fn with_fence(
+pub(crate) fn follow_fence(
     image: &Image,
     node: NodeId,
     broker_epoch: u64,

@@ -154,9 +154,9 @@ impl AdvanceCoreMove {
             return None;
         }
         let mut poll = poll.clone();
-        let mut place = place.touched();
-        let ended_move = give_up(image, key, node, &mut place);
-        let marked_lane = switch(image, self.lane, &mut place);
+        let mut place = place.in_next_partition_epoch();
+        let ended_move = cancel_move(image, key, node, &mut place);
+        let marked_lane = switch_lane(image, self.lane, &mut place);
         poll.leader_epoch = place.leader_epoch.0;
         let mut changes = vec![Change::partition_changed(key, place)];
         changes.extend(ended_move);
@@ -186,20 +186,20 @@ impl Decide for AdvanceCoreMove {
         let mut edits = Vec::new();
         match (record.stage, self.step) {
             (Dropping, _) => return Ok(vec![Change::remove::<CoreMove>(self.lane)]),
-            (Copying, MoveStep::Back) => edits.push(begin(image, self.lane, Dropping)),
+            (Copying, MoveStep::Back) => edits.push(begin_stage(image, self.lane, Dropping)),
             (Copying, MoveStep::Forward) => {
                 next_leader_epoch(&mut place);
-                edits.push(begin(image, self.lane, HandingOver));
+                edits.push(begin_stage(image, self.lane, HandingOver));
             }
             (HandingOver, MoveStep::Back) => {
                 next_leader_epoch(&mut place);
-                edits.push(begin(image, self.lane, Copying));
+                edits.push(begin_stage(image, self.lane, Copying));
             }
             (HandingOver, MoveStep::Forward) => {
                 next_leader_epoch(&mut place);
                 for replica in place.replicas.iter_mut().filter(|one| one.node == node) {
                     let old = std::mem::replace(&mut replica.lane, lane);
-                    edits.push(begin(image, (key, node, old), Dropping));
+                    edits.push(begin_stage(image, (key, node, old), Dropping));
                 }
                 edits.push(Change::remove::<CoreMove>(self.lane));
             }
@@ -209,20 +209,20 @@ impl Decide for AdvanceCoreMove {
     }
 }
 
-fn begin(image: &Image, lane: OtherLane, stage: MoveStage) -> Change {
+fn begin_stage(image: &Image, lane: OtherLane, stage: MoveStage) -> Change {
     let since = image.index().next();
     Change::put(lane, CoreMove { stage, since })
 }
 
 /// Assigns a replica to another lane without a copy. That lane may still have an older log of the
 /// partition, so the returned change marks the lane as [`MoveStage::Dropping`].
-fn switch(image: &Image, to: OtherLane, place: &mut PartitionPlace) -> Change {
+fn switch_lane(image: &Image, to: OtherLane, place: &mut PartitionPlace) -> Change {
     let (_, node, lane) = to;
     for replica in place.replicas.iter_mut().filter(|one| one.node == node) {
         replica.lane = lane;
     }
     next_leader_epoch(place);
-    begin(image, to, MoveStage::Dropping)
+    begin_stage(image, to, MoveStage::Dropping)
 }
 
 /// Increases the leader epoch, unless the ISR is empty. Such a partition has no leader to stop, and
@@ -235,7 +235,7 @@ pub(super) fn next_leader_epoch(place: &mut PartitionPlace) {
 
 /// Cancels the move of the replica on `node`, if there is one. `place` is the partition's next
 /// place, which gets a new leader epoch if a handover was running.
-pub(crate) fn give_up(
+pub(crate) fn cancel_move(
     image: &Image,
     key: PartitionKey,
     node: NodeId,
@@ -245,7 +245,7 @@ pub(crate) fn give_up(
     if record.stage == MoveStage::HandingOver {
         next_leader_epoch(place);
     }
-    Some(begin(image, (key, node, to), MoveStage::Dropping))
+    Some(begin_stage(image, (key, node, to), MoveStage::Dropping))
 }
 
 /// Starts, keeps or cancels moves, so that present replicas reach the `wanted` lanes. A replica
@@ -262,7 +262,7 @@ pub(crate) fn redirect<'a>(
     // `PartitionChanged`, which replaces the command's own if there is one.
     let (mut next, replaced) = match changes.first() {
         Some(Change::PartitionChanged { place, .. }) => (place.clone(), 0..1),
-        _ => (place.touched(), 0..0),
+        _ => (place.in_next_partition_epoch(), 0..0),
     };
     let mut edits = Vec::new();
     for (node, destination) in wanted {
@@ -270,16 +270,16 @@ pub(crate) fn redirect<'a>(
         if image.core_move(key, node).is_some_and(|(to, _)| allows(to)) {
             continue;
         }
-        edits.extend(give_up(image, key, node, &mut next));
+        edits.extend(cancel_move(image, key, node, &mut next));
         let lane = place.lane_on(node).filter(|lane| !allows(*lane));
         let Some((lane, destination)) = lane.zip(destination) else {
             continue;
         };
         let to = (key, node, free_lane(image, destination)?);
         if begins_empty(image, place, lane, to)? {
-            edits.push(switch(image, to, &mut next));
+            edits.push(switch_lane(image, to, &mut next));
         } else {
-            edits.push(begin(image, to, MoveStage::Copying));
+            edits.push(begin_stage(image, to, MoveStage::Copying));
         }
     }
     if !edits.is_empty() {

@@ -123,12 +123,12 @@ impl Decide for CreateToken {
         ];
         // The position in `scopes` of the smallest scope that has both `token` and the new token.
         let scope_of = |token: &DelegationToken| {
-            if token.tenant != new.tenant {
-                2
-            } else if token.owner != new.owner {
-                1
-            } else {
-                0
+            let is_same_tenant = token.tenant == new.tenant;
+            let is_same_owner = token.owner == new.owner;
+            match (is_same_tenant, is_same_owner) {
+                (true, true) => 0,
+                (true, false) => 1,
+                (false, _) => 2,
             }
         };
         let mut live = [0; 3];

@@ -105,7 +105,7 @@ impl LogPoll {
     }
 
     /// Whether a replica or a former replica in service has yet to answer.
-    pub fn waits(image: &Image, key: PartitionKey) -> bool {
+    pub fn awaits_answers(image: &Image, key: PartitionKey) -> bool {
         Self::of(image, key).is_some_and(|(poll, place)| {
             let mut nodes = place.replicas.iter().map(|replica| replica.node);
             let mut former = image.electable_former_replicas(key);
@@ -117,7 +117,7 @@ impl LogPoll {
 
     /// The answer of the best replica in service. A damaged replica comes last, unless it has more
     /// intact records than every undamaged one.
-    fn best(&self, image: &Image, place: &PartitionPlace) -> Option<PolledLog> {
+    fn best_answer(&self, image: &Image, place: &PartitionPlace) -> Option<PolledLog> {
         let nodes = place.replicas.iter().map(|replica| replica.node);
         let serving = nodes.filter(|node| image.replica_serves(place, *node));
         let logs: Vec<_> = serving.filter_map(|it| self.log_of(image, it)).collect();
@@ -135,7 +135,7 @@ impl LogPoll {
 
     /// A text for operators: what the last election of a partition has kept and given up. `None`
     /// while the poll is open.
-    pub fn account(image: &Image, key: PartitionKey) -> Option<String> {
+    pub fn describe_outcome(image: &Image, key: PartitionKey) -> Option<String> {
         let poll = image.table::<Self>().get(&key)?;
         let place = image.place(key)?;
         let log_of = |node| poll.logs.iter().find(|log| log.node == node);
@@ -289,7 +289,7 @@ impl Decide for ClosePolls {
                 let ended = Change::remove::<LogPoll>(key);
                 return Some(vec![led_by(key, place, leader), ended]);
             }
-            let best = poll.best(image, place);
+            let best = poll.best_answer(image, place);
             let mut poll = poll.clone();
             let mut changes = if let Some((former, log)) = better_former(image, key, best) {
                 poll.logs.retain(|other| other.node != log.node);

@@ -227,7 +227,7 @@ impl Decide for ReportDisks {
             let key = PartitionKey { topic, index };
             changes.extend(without_failed(image, key, place, node, has_failed));
         }
-        Ok(successors::spread(image, changes))
+        Ok(successors::spread_leaders(image, changes))
     }
 }
 
@@ -243,7 +243,7 @@ fn without_failed(
     let is_lost = place.lane_on(node).is_some_and(&has_failed);
     let mut next = None;
     if is_lost {
-        next = place.without_lost(node, image);
+        next = place.without_lost_replica(node, image);
     }
     if planted::on("keep-a-failed-disk-in-sync") {
         next = None;
@@ -252,8 +252,8 @@ fn without_failed(
     if let Some((to, _)) = image.core_move(key, node)
         && (is_lost || has_failed(to))
     {
-        let next = next.get_or_insert_with(|| place.touched());
-        ended_move = core_moves::give_up(image, key, node, next);
+        let next = next.get_or_insert_with(|| place.in_next_partition_epoch());
+        ended_move = core_moves::cancel_move(image, key, node, next);
     }
     let changed = next.map(|place| Change::partition_changed(key, place));
     changed.into_iter().chain(ended_move).collect()

@@ -16,7 +16,7 @@ use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS, TopicSettings, UNCLEAN_ELECTION};
 use streambus_settings::{caching, conditions};
 
-use crate::eligible::value_in;
+use crate::eligible::configured_minimum;
 use crate::reassignments::planned_replicas;
 use crate::{Change, Image, NodeFile, Record, SIXTH_VERSION, Topic, replication, tenant_limits};
 
@@ -68,7 +68,7 @@ impl SafeDefaults {
     /// The effective settings of a topic with these defaults, and these settings of its own.
     pub fn resolve(self, layers: &Layers<'_>, own: &ConfigMap) -> TopicSettings {
         let mut settings = TopicSettings::resolve(layers, own);
-        let of_cluster = layers.cluster.and_then(value_in);
+        let of_cluster = layers.cluster.and_then(configured_minimum);
         // A node's value counts only if it is higher. The controller relies on the minimum in the
         // metadata when it keeps replicas eligible.
         let least = self.in_sync_min(own, of_cluster);
@@ -88,7 +88,7 @@ impl SafeDefaults {
         let safe = self.in_sync_min.map(|count| count as usize);
         let for_caching = self.caching_in_sync_min.map(|count| count as usize);
         let inherited = of_cluster.or(safe).max(for_caching);
-        value_in(own).or(inherited).unwrap_or(1)
+        configured_minimum(own).or(inherited).unwrap_or(1)
     }
 
     /// The settings whose safe defaults differ from what the topic would inherit from the node and

@@ -151,7 +151,7 @@ fn next_epochs(image: &Image, id: TopicId) -> impl Iterator<Item = Change> {
     let topic = image.topic_by_id(id).into_iter();
     let all = topic.flat_map(|topic| places::of(topic));
     all.map(move |(_, index, place)| {
-        let mut place = place.touched();
+        let mut place = place.in_next_partition_epoch();
         core_moves::next_leader_epoch(&mut place);
         Change::PartitionChanged { id, index, place }
     })

@@ -38,7 +38,11 @@ impl UncleanElection {
     }
 
     /// The changes of a command, with a record inserted after each unclean election.
-    pub(crate) fn noted(image: &Image, command: &Command, changes: Vec<Change>) -> Vec<Change> {
+    pub(crate) fn with_records(
+        image: &Image,
+        command: &Command,
+        changes: Vec<Change>,
+    ) -> Vec<Change> {
         // A leader names a successor outside the ISR only to keep committed records.
         if image.version() < SECOND_VERSION || matches!(command, Command::ChangeInSync { .. }) {
             return changes;

@@ -2,8 +2,9 @@
 //!
 //! Tools count the listed brokers, which may be cores, and ask for that many replicas. Two replicas
 //! on one node would protect nothing. So such a topic gets one replica on each node, and the rest
-//! when more nodes join: see [`crate::reassignments::spread`].
+//! when more nodes join: see [`crate::reassignments::grow_replication`].
 
+use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
@@ -64,7 +65,7 @@ pub(crate) fn store(
 
 /// Whether a client asks a topic to stop waiting for more replicas. A reassignment to the present
 /// replicas can't express that, because a change of the preferred leader looks the same.
-pub(crate) fn ends(alteration: &Alteration) -> bool {
+pub(crate) fn asks_to_stop_waiting(alteration: &Alteration) -> bool {
     let Alteration::Edit(edits) = alteration else {
         return false;
     };
@@ -80,7 +81,7 @@ pub(crate) fn forget(image: &Image, id: TopicId) -> Option<Change> {
 /// Extends `changes` that add replicas. A topic that reaches three replicas gets the default
 /// `min.insync.replicas` of a new topic. A factor that all partitions have reached is forgotten.
 pub(crate) fn follow_growth(image: &Image, file: &NodeFile, changes: &mut Vec<Change>) {
-    let mut grown = std::collections::BTreeMap::new();
+    let mut grown = BTreeMap::new();
     for change in changes.iter() {
         if let Change::PartitionChanged { id, place, .. } = change {
             grown.insert(*id, place.replicas.len());

@@ -184,7 +184,7 @@ fn check_snapshot(raft: &Raft<Store>, snapshot: &Snapshot, term: u64) -> Result<
     if raft_ids(newer.voters()) != named.voters || raft_ids(newer.observers()) != named.learners {
         return Err(HistoryFault::Malformed);
     }
-    let follows = raft.store().image().leads_to(&newer);
+    let follows = raft.store().image().check_same_history(&newer);
     follows.map_err(|error| HistoryFault::from_record_error(at.index, error))
 }
 

@@ -45,7 +45,7 @@ impl OpenPolls {
                 continue;
             }
             self.since.remove(&key);
-            if let Some(account) = LogPoll::account(image, key)
+            if let Some(account) = LogPoll::describe_outcome(image, key)
                 && let Some(topic) = image.topic_by_id(key.topic)
             {
                 tracing::error!(topic = %topic.name, index = key.index, "unclean election: {account}");
@@ -60,7 +60,7 @@ impl OpenPolls {
         }
         self.checked_at = now();
         let due = self.since.iter().filter(|(key, since)| {
-            since.elapsed() >= ANSWER_WITHIN || !LogPoll::waits(image, **key)
+            since.elapsed() >= ANSWER_WITHIN || !LogPoll::awaits_answers(image, **key)
         });
         let keys: Vec<PartitionKey> = due.map(|(key, _)| *key).collect();
         (!keys.is_empty()).then(|| ClosePolls { keys }.into())

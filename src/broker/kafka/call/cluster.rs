@@ -72,7 +72,7 @@ impl<'a> ClusterFacts<'a> {
         let topic = topic.id;
         let image = self.image;
         let key = PartitionKey { topic, index };
-        let account = LogPoll::account(image, key);
+        let account = LogPoll::describe_outcome(image, key);
         LogPoll::of(image, key)
             .is_none()
             .then(|| account.unwrap_or_default())

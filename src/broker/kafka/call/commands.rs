@@ -40,7 +40,7 @@ impl<H: Host> Call<H> {
         let kept = self.conn.tenant.as_ref().map(|_| Box::new(command.clone()));
         self.broker.submit(command).await.map_err(|refusal| {
             let kept = kept.filter(|_| is_hidden_from_tenants(&refusal));
-            let again = kept.and_then(|it| self.broker.image(|image| image.judge(&it).err()));
+            let again = kept.and_then(|it| self.broker.image(|image| image.dry_run(&it).err()));
             again.filter(|it| it.is_of_tenant).unwrap_or(refusal)
         })
     }
@@ -52,7 +52,7 @@ impl<H: Host> Call<H> {
     pub fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
         self.authorize_command(command)?;
         let command = self.stored_command(command.clone())?;
-        let judged = self.broker.image(|image| image.judge(&command));
+        let judged = self.broker.image(|image| image.dry_run(&command));
         judged.map_err(|refusal| self.own_refusal(refusal))
     }
 

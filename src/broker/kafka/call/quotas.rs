@@ -71,7 +71,7 @@ impl<H: Host> Call<H> {
                 Change::TopicDeleted { id } => Some(image.topic_by_id(*id)?.partitions.len()),
                 _ => None,
             };
-            let delta = image.judge(command).ok()?;
+            let delta = image.dry_run(command).ok()?;
             delta.changes.iter().find_map(changed)
         });
         let Some(partitions) = partitions else {

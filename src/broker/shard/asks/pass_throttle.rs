@@ -77,7 +77,7 @@ impl NodeThrottle {
         let mut work = LongWork::default();
         while let Some(topic) = self
             .image
-            .with(|image| image.topics_behind(&after).next().cloned())
+            .with(|image| image.topics_after(&after).next().cloned())
         {
             self.image
                 .with(|image| add_leaders(image, &topic, follower, &mut leaders));

@@ -301,7 +301,7 @@ impl InSyncKeeper {
                 let has_current_epoch =
                     registration.is_some_and(|it| it.broker_epoch == broker_epoch);
                 // A follower with a slow disk or a broken link would delay producers.
-                let is_left_out = can_spare && image.is_burden(key, place, node);
+                let is_left_out = can_spare && image.holds_back_producers(key, place, node);
                 let may_join =
                     image.replica_serves(place, node) && image.damage(key, node).is_none();
                 has_current_epoch && may_join && !is_left_out

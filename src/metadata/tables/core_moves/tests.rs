@@ -74,7 +74,7 @@ fn a_replica_changes_its_lane_only_at_the_end_of_a_handover() {
         late.push(request(&cluster, lane, Forward));
         cluster.decide(&request(&cluster, lane, step)).unwrap();
         assert_eq!(state(&cluster), expected);
-        assert!(late.iter().all(|late| cluster.0.judge(late).is_err()));
+        assert!(late.iter().all(|late| cluster.0.dry_run(late).is_err()));
         let is_listed = cluster.0.moving_between_cores() == [KEY];
         assert_eq!(is_listed, expected.0 == 0);
     }

@@ -213,10 +213,10 @@ fn a_former_replica_leads_if_it_has_more_than_the_best_replica() {
         if let Some((last_epoch, end)) = replica {
             answer(&mut cluster, log(1, last_epoch, end));
         }
-        assert!(LogPoll::waits(&cluster.0, KEY));
+        assert!(LogPoll::awaits_answers(&cluster.0, KEY));
         if let Some((last_epoch, end)) = former {
             report(&mut cluster, FORMER, Some(log(0, last_epoch, end)));
-            assert!(!LogPoll::waits(&cluster.0, KEY));
+            assert!(!LogPoll::awaits_answers(&cluster.0, KEY));
         }
         close(&mut cluster);
         let place = cluster.place();
@@ -225,7 +225,7 @@ fn a_former_replica_leads_if_it_has_more_than_the_best_replica() {
         let is_unclean = UncleanElection::of(&cluster.0, KEY).is_some();
         assert_eq!(is_unclean, winner.is_some());
         assert_eq!(lanes(&cluster).is_empty(), winner == Some(0));
-        let account = LogPoll::account(&cluster.0, KEY).unwrap_or_default();
+        let account = LogPoll::describe_outcome(&cluster.0, KEY).unwrap_or_default();
         let is_missed = account.contains("the former replica on node 0 did not answer");
         assert_eq!(is_missed, former.is_none(), "{account}");
     }
@@ -284,7 +284,7 @@ fn only_an_unclean_election_polls_a_former_replica() {
     let setting = [("unclean.leader.election.enable", "true")];
     cluster.set(ConfigScope::Cluster, &setting);
     cluster.decide(&Command::BalanceLeaders).unwrap();
-    assert!(LogPoll::waits(&cluster.0, KEY));
+    assert!(LogPoll::awaits_answers(&cluster.0, KEY));
 }
 
 #[test]
@@ -301,9 +301,9 @@ fn an_answer_counts_for_one_poll_and_one_log_start() {
     cluster.fence(2, true);
     elect(&mut cluster, Election::Unclean).unwrap();
     submit(&mut cluster, late);
-    assert!(LogPoll::waits(&cluster.0, KEY));
+    assert!(LogPoll::awaits_answers(&cluster.0, KEY));
     report(&mut cluster, FORMER, kept);
-    assert!(!LogPoll::waits(&cluster.0, KEY));
+    assert!(!LogPoll::awaits_answers(&cluster.0, KEY));
 
     let trim = TrimFormerReplicas::due(&cluster.0, KEY, Offset(50)).unwrap();
     let outdated = TrimFormerReplicas {
@@ -312,7 +312,7 @@ fn an_answer_counts_for_one_poll_and_one_log_start() {
     };
     assert!(cluster.decide(&outdated.into()).is_err());
     cluster.decide(&trim.into()).unwrap();
-    assert!(LogPoll::waits(&cluster.0, KEY));
+    assert!(LogPoll::awaits_answers(&cluster.0, KEY));
     assert_eq!(TrimFormerReplicas::due(&cluster.0, KEY, Offset(50)), None);
 }
 

@@ -61,7 +61,7 @@ fn polling() -> TestCluster {
         election: Election::Unclean,
     };
     cluster.decide(&elect).unwrap();
-    assert!(LogPoll::waits(&cluster.0, KEY));
+    assert!(LogPoll::awaits_answers(&cluster.0, KEY));
     cluster
 }
 
@@ -109,11 +109,14 @@ fn the_replica_with_the_latest_intact_records_leads() {
             }];
             cluster.decide(&AnswerPolls { answers }.into()).unwrap();
         }
-        assert_eq!(LogPoll::waits(&cluster.0, KEY), logs.contains(&None));
+        assert_eq!(
+            LogPoll::awaits_answers(&cluster.0, KEY),
+            logs.contains(&None)
+        );
         close(&mut cluster);
         assert_eq!(cluster.place().in_sync, [NodeId(winner)], "row {row}");
         assert!(UncleanElection::of(&cluster.0, KEY).is_some());
-        let account = LogPoll::account(&cluster.0, KEY).unwrap();
+        let account = LogPoll::describe_outcome(&cluster.0, KEY).unwrap();
         assert!(account.contains("node 3 did not answer"), "{account}");
         let gives_up = account.contains("node 0 gives up at least offsets 300 to ");
         assert_eq!(gives_up, [1, 4].contains(&row), "{account}");

@@ -228,7 +228,7 @@ fn a_switch_ends_when_the_current_leader_of_each_partition_has_reported() {
 fn the_change_of_a_state_is_never_split_from_its_epochs() {
     let transition = Switch(0);
     let command = AlterMirror { id: ID, transition };
-    let delta = mirroring().0.judge(&command.into()).unwrap();
+    let delta = mirroring().0.dry_run(&command.into()).unwrap();
     assert_eq!(delta.into_pieces(1).len(), 1);
 }
 

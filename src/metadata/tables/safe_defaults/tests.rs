@@ -117,7 +117,7 @@ fn a_declared_topic_keeps_its_safe_defaults_at_each_version() {
                     assert_eq!(one.topic().configs, listed, "{row}");
                     assert_eq!(one.effective(), expected, "{row}");
                     assert_eq!(
-                        crate::eligible::minimum(&one.0, one.topic()),
+                        crate::eligible::in_sync_min_of(&one.0, one.topic()),
                         least,
                         "{row}"
                     );
