@@ -490,7 +490,7 @@ impl Image {
                 match known(id).and_then(|topic| topic.partition(*index)) {
                     None => Err("a partition changes that does not exist"),
                     Some(before) if !place.can_follow(before) => {
-                        Err("a partition's epoch goes back, or a replica changes its lane")
+                        Err("a partition's epoch goes back")
                     }
                     Some(_) => Ok(()),
                 }
