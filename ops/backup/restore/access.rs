@@ -48,7 +48,7 @@ fn created<'t, 'a>(targets: &'t [Target<'a>]) -> impl Iterator<Item = &'t Target
 
 /// Whether a topic without ACLs is open to everybody. `None` if the user may not know.
 fn opens_the_uncovered(client: &mut Client) -> Result<Option<bool>, BackupError> {
-    match streambus_mirror::opens_the_uncovered(client) {
+    match streambus_mirror::allows_everyone_without_acls(client) {
         Err(error) if is_final(&error) => Ok(None),
         opens => Ok(Some(opens?)),
     }

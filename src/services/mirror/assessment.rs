@@ -46,7 +46,7 @@ pub struct Assessment {
 pub type CopiedQuotas = BTreeMap<QuotaEntity, QuotaValues>;
 
 /// `None` if there are no names.
-fn finding<T: AsRef<str>>(words: &str, names: impl IntoIterator<Item = T>) -> Option<String> {
+fn list_finding<T: AsRef<str>>(words: &str, names: impl IntoIterator<Item = T>) -> Option<String> {
     let names: Vec<_> = names.into_iter().collect();
     let shown: Vec<_> = names.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
     let more = names.len().checked_sub(NAMED_MAX + 1);
@@ -67,7 +67,7 @@ fn acls_of(client: &mut Client) -> Result<Option<Vec<Acl>>, ClientError> {
 ///
 /// # Errors
 /// If it does not answer, or hides its settings.
-pub fn opens_the_uncovered(client: &mut Client) -> Result<bool, ClientError> {
+pub fn allows_everyone_without_acls(client: &mut Client) -> Result<bool, ClientError> {
     let Some(broker) = client.describe_cluster()?.brokers.first().map(|it| it.id) else {
         return Ok(false);
     };
@@ -81,14 +81,14 @@ pub fn opens_the_uncovered(client: &mut Client) -> Result<bool, ClientError> {
 ///
 /// # Errors
 /// If that would happen to a link that asks for ACLs.
-pub(crate) fn exposure(
+pub(crate) fn exposure_warning(
     local: &mut Client,
     source: &mut Client,
     settings: &LinkSettings,
     topics: &[&Topic],
 ) -> Result<Option<String>> {
     const OPEN: &str = "this cluster opens topics without ACLs to everybody";
-    let is_open = opens_the_uncovered(local).unwrap_or(false);
+    let is_open = allows_everyone_without_acls(local).unwrap_or(false);
     if !is_open && !settings.acls {
         return Ok(None);
     }
@@ -105,7 +105,7 @@ pub(crate) fn exposure(
             let names = topics.iter().map(|topic| &*topic.name);
             let bare = names.filter(|name| !acls.iter().any(|acl| acl.covers(name)));
             let words = format!("{OPEN}; if the source closes these, give them ACLs first");
-            Ok(finding(
+            Ok(list_finding(
                 &words,
                 bare.filter(|name| tenant_of(name).is_none()),
             ))
@@ -146,28 +146,28 @@ struct Assessor<'a> {
 type ChoresFound = Result<Vec<Option<String>>, ClientError>;
 
 impl Assessor<'_> {
-    fn users(&mut self) -> ChoresFound {
-        let theirs = match self.source.describe_users() {
+    fn assess_users(&mut self) -> ChoresFound {
+        let at_source = match self.source.describe_users() {
             Err(ClientError::Unsupported(_)) => Vec::new(),
             found => found?,
         };
-        let ours: BTreeSet<_> = self
+        let here: BTreeSet<_> = self
             .local
             .describe_users()?
             .into_iter()
             .map(|it| it.name)
             .inserted();
-        let lacking = theirs
+        let lacking = at_source
             .into_iter()
             .map(|it| it.name)
-            .filter(|name| !ours.contains(name));
-        Ok(vec![finding(
+            .filter(|name| !here.contains(name));
+        Ok(vec![list_finding(
             "create these users, because no link can read their passwords",
             lacking,
         )])
     }
 
-    fn rights(&mut self) -> ChoresFound {
+    fn assess_acls(&mut self) -> ChoresFound {
         let Some(acls) = acls_of(self.source)? else {
             return Ok(Vec::new());
         };
@@ -194,15 +194,15 @@ impl Assessor<'_> {
             }),
             (!self.settings.acls && !acls.is_empty())
                 .then(|| format!("the source has {number}, and the link copies none")),
-            finding(
+            list_finding(
                 "these users have ACLs, so their logins must give the same names here",
                 principals,
             ),
-            finding(
+            list_finding(
                 "protected topics need an ACL with their whole name here",
                 closed_topics(&acls),
             ),
-            finding(
+            list_finding(
                 "topics that the user may not describe are not copied; ACLs name these, which it does not see",
                 unseen,
             ),
@@ -211,16 +211,16 @@ impl Assessor<'_> {
         ])
     }
 
-    fn quotas(&mut self) -> ChoresFound {
-        let theirs = self.source.client_quotas()?;
-        let ours = self.local.client_quotas()?;
+    fn assess_quotas(&mut self) -> ChoresFound {
+        let at_source = self.source.client_quotas()?;
+        let here = self.local.client_quotas()?;
         let brokers = count(
             self.source.describe_cluster()?.brokers.len() as u64,
             "broker",
         );
-        let lacking = theirs
+        let lacking = at_source
             .keys()
-            .filter(|it| !ours.contains_key(*it))
+            .filter(|it| !here.contains_key(*it))
             .map(|entity| {
                 let part = |(kind, name): (_, &Option<String>)| {
                     format!("{kind} {}", name.as_deref().unwrap_or("(default)"))
@@ -230,10 +230,10 @@ impl Assessor<'_> {
         let words = format!(
             "copy the quotas of these with --quota-factor; Kafka's hold for each of its {brokers}, and ours for the cluster"
         );
-        Ok(vec![finding(&words, lacking)])
+        Ok(vec![list_finding(&words, lacking)])
     }
 
-    fn topic_settings(&mut self) -> ChoresFound {
+    fn assess_topic_settings(&mut self) -> ChoresFound {
         let names: Vec<_> = self.topics.iter().map(|topic| &*topic.name).collect();
         let all = self
             .source
@@ -254,12 +254,13 @@ impl Assessor<'_> {
                 .or_default()
                 .push(topic);
         }
-        let found =
-            |((name, reason), topics)| finding(&format!("{name} has no effect ({reason})"), topics);
+        let found = |((name, reason), topics)| {
+            list_finding(&format!("{name} has no effect ({reason})"), topics)
+        };
         Ok(without_effect.into_iter().map(found).collect())
     }
 
-    fn old_batches(&mut self) -> ChoresFound {
+    fn assess_batch_formats(&mut self) -> ChoresFound {
         let of_topic = |topic: &&Topic| {
             topic
                 .partitions
@@ -303,7 +304,7 @@ impl Assessor<'_> {
             }
         }
         Ok(vec![
-            finding(
+            list_finding(
                 "these begin with batches from before Kafka 0.11, where a link stops; let retention remove them",
                 old,
             ),
@@ -346,11 +347,11 @@ pub(crate) fn assess(
         topics,
     };
     for (what, found) in [
-        ("users", assessor.users()),
-        ("ACLs", assessor.rights()),
-        ("quotas", assessor.quotas()),
-        ("settings of topics", assessor.topic_settings()),
-        ("formats of batches", assessor.old_batches()),
+        ("users", assessor.assess_users()),
+        ("ACLs", assessor.assess_acls()),
+        ("quotas", assessor.assess_quotas()),
+        ("settings of topics", assessor.assess_topic_settings()),
+        ("formats of batches", assessor.assess_batch_formats()),
     ] {
         let found = found
             .unwrap_or_else(|error| vec![Some(format!("the {what} are not assessed: {error}"))]);
@@ -379,9 +380,10 @@ pub fn quotas_to_copy(
         let message = format!("the factor {factor} for quotas is refused: it must be above 0");
         return Err(MirrorError::Invalid(message));
     }
-    let ours = local.client_quotas()?;
-    let mut all = crate::source::connect(settings, &security.for_client()?)?.client_quotas()?;
-    all.retain(|entity, _| !ours.contains_key(entity));
+    let here = local.client_quotas()?;
+    let mut all =
+        crate::source::connect(settings, &security.client_security()?)?.client_quotas()?;
+    all.retain(|entity, _| !here.contains_key(entity));
     for (key, value) in all.values_mut().flatten() {
         *value = match key.as_str() {
             // Kafka's controller counts these for the whole cluster.
@@ -401,7 +403,7 @@ mod tests {
 
     #[test]
     fn a_finding_has_a_bound_and_says_what_it_leaves_out() {
-        let of = |number| finding("a", vec!["b"; number]);
+        let of = |number| list_finding("a", vec!["b"; number]);
         assert_eq!((of(0), of(2)), (None, Some("a: b, b".to_owned())));
         assert!(of(NAMED_MAX).unwrap().ends_with(", b"));
         assert!(of(NAMED_MAX + 1).unwrap().ends_with("b, and 1 more"));

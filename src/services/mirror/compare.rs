@@ -19,15 +19,15 @@ use streambus_proto::records::BatchView;
 use streambus_rules::mirror_pull::PullStop;
 
 use crate::error::{MirrorError, Result};
-use crate::follow::mirrors_of;
-use crate::read::{BatchReader, committed_records, is_cleaned};
+use crate::follow::topics_mirrored_from;
+use crate::read::{BatchReader, for_each_committed_record, was_compacted_from};
 use crate::requests::partitions_of;
 use crate::status::TopicVerdict;
 
 /// The most keys of a partition in memory, at about 50 bytes each. More take several passes.
 const KEYS_MAX: usize = 2_000_000;
 /// A mirror that lacks records is waited for until it has not advanced for this long.
-const STALL: Duration = Duration::from_secs(15);
+const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often retention may overtake the comparison of a partition.
 const RESTARTS_MAX: usize = 100;
 
@@ -40,7 +40,7 @@ struct Digests {
 }
 
 /// The offset of the newest record and its hash, by the hash of its key. A tombstone has no hash.
-type Newest = BTreeMap<u64, (Offset, Option<u64>)>;
+type NewestByKey = BTreeMap<u64, (Offset, Option<u64>)>;
 
 fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -51,28 +51,28 @@ fn hash(value: impl Hash) -> u64 {
 struct Comparison<'c> {
     source: &'c mut Client,
     local: &'c mut Client,
-    goes_on: &'c dyn Fn() -> bool,
+    is_wanted: &'c dyn Fn() -> bool,
     digests: Digests,
     topic: &'c MirroredTopic,
     /// Whether the source now mirrors this cluster, so that its later records are ours.
     is_reversed: bool,
     /// Whether the mirror may still get what it lacks.
-    advances: bool,
+    may_advance: bool,
     notes: Vec<String>,
 }
 
-fn check_wanted(goes_on: &dyn Fn() -> bool) -> Result<()> {
-    goes_on()
+fn check_wanted(is_wanted: &dyn Fn() -> bool) -> Result<()> {
+    is_wanted()
         .then_some(())
         .ok_or_else(|| MirrorError::Conflict("the job was cancelled".to_owned()))
 }
 
 /// Compares one topic. It gives up when `goes_on` says no.
-pub(crate) fn compare(
+pub(crate) fn compare_topic(
     source: &mut Client,
     local: &mut Client,
     topic: &MirroredTopic,
-    goes_on: &dyn Fn() -> bool,
+    is_wanted: &dyn Fn() -> bool,
 ) -> Result<TopicVerdict> {
     let name = topic.name.as_str();
     let found = source.metadata(Some(&[name]))?.topics.pop();
@@ -86,21 +86,21 @@ pub(crate) fn compare(
         .gather_configs(ConfigOwner::Topic, &[name], None)?
         .whole()?;
     let is_compacted = configs[name].delete_retention_ms().is_some();
-    let is_reversed =
-        !topic.state.is_mirror() && mirrors_of(source, local.router().cluster_id())?.contains(name);
+    let is_reversed = !topic.state.is_mirror()
+        && topics_mirrored_from(source, local.router().cluster_id())?.contains(name);
     let mut comparison = Comparison {
         source,
         local,
-        goes_on,
+        is_wanted,
         digests: Digests::default(),
         topic,
         is_reversed,
-        advances: topic.state == MirrorState::Mirroring,
+        may_advance: topic.state == MirrorState::Mirroring,
         notes: Vec::new(),
     };
     let mut difference = (topic.state == MirrorState::Stopped).then(|| topic.reason.clone());
     for partition in partitions_of(&found) {
-        let found = comparison.partition(&partition, is_compacted)?;
+        let found = comparison.compare_partition(&partition, is_compacted)?;
         difference =
             difference.or(found.map(|what| format!("partition {}: {what}", partition.index)));
     }
@@ -120,12 +120,12 @@ pub(crate) fn compare(
     })
 }
 
-fn bounds(
+fn log_range(
     client: &mut Client,
     partition: &TopicPartition,
-    is_stable: bool,
+    is_read_committed: bool,
 ) -> Result<Range<Offset>> {
-    let isolation = if is_stable {
+    let isolation = if is_read_committed {
         Isolation::ReadCommitted
     } else {
         Isolation::ReadUncommitted
@@ -135,12 +135,12 @@ fn bounds(
 
 impl Comparison<'_> {
     /// Returns the first difference.
-    fn partition(
+    fn compare_partition(
         &mut self,
         partition: &TopicPartition,
         is_compacted: bool,
     ) -> Result<Option<String>> {
-        let source = bounds(self.source, partition, false)?;
+        let source = log_range(self.source, partition, false)?;
         let (fork, end) = if self.topic.state.is_mirror() {
             (None, self.await_end(partition, &source)?)
         } else {
@@ -165,7 +165,7 @@ impl Comparison<'_> {
         });
         let mut restarts = 0;
         while end > Offset(0) {
-            match self.common(partition, fork, is_compacted) {
+            match self.compare_common_range(partition, fork, is_compacted) {
                 Err(error)
                     if error.code() == Some(ErrorCode::OffsetOutOfRange)
                         && restarts < RESTARTS_MAX =>
@@ -183,31 +183,31 @@ impl Comparison<'_> {
         let mut end = Offset(0);
         let mut advanced = Instant::now();
         while partition.index < self.topic.partition_count {
-            let before = std::mem::replace(&mut end, bounds(self.local, partition, false)?.end);
+            let before = std::mem::replace(&mut end, log_range(self.local, partition, false)?.end);
             if end > before {
                 advanced = Instant::now();
             }
-            self.advances &= advanced.elapsed() < STALL;
-            if end >= source.end || !self.advances {
+            self.may_advance &= advanced.elapsed() < STALL_TIMEOUT;
+            if end >= source.end || !self.may_advance {
                 break;
             }
-            check_wanted(self.goes_on)?;
+            check_wanted(self.is_wanted)?;
             std::thread::sleep(Duration::from_millis(100));
         }
         Ok(end)
     }
 
     /// Compares the offsets that both sides have.
-    fn common(
+    fn compare_common_range(
         &mut self,
         partition: &TopicPartition,
         fork: Option<Offset>,
         is_compacted: bool,
     ) -> Result<Option<String>> {
         // The mirror first, so that it cannot be ahead only because it was asked later.
-        let mirror = bounds(self.local, partition, is_compacted)?;
+        let mirror = log_range(self.local, partition, is_compacted)?;
         let end = fork.unwrap_or(mirror.end);
-        let source = bounds(self.source, partition, false)?;
+        let source = log_range(self.source, partition, false)?;
         if source.end < end {
             return Ok(Some(PullStop::Truncated(source.end..end).to_string()));
         }
@@ -215,15 +215,15 @@ impl Comparison<'_> {
         let mut found = None;
         if is_compacted && !common.is_empty() {
             // The tombstones of keys that were deleted after the switch may be gone.
-            let may_lack_keys = fork.is_some() && is_cleaned(self.local, partition, end)?;
-            found = self.keys(partition, &common, may_lack_keys)?;
+            let may_lack_keys = fork.is_some() && was_compacted_from(self.local, partition, end)?;
+            found = self.compare_keys(partition, &common, may_lack_keys)?;
             self.notes.extend(may_lack_keys.then(|| {
                 format!(
                     "{partition} was compacted after the switch, so keys that it lacks do not count"
                 )
             }));
         } else if !common.is_empty() {
-            found = self.batches(partition, common.clone())?;
+            found = self.compare_batches(partition, common.clone())?;
         }
         let first = source.start.min(mirror.start);
         let last = common.start.min(end).0 - 1;
@@ -240,7 +240,7 @@ impl Comparison<'_> {
         Ok(found)
     }
 
-    fn batches(
+    fn compare_batches(
         &mut self,
         partition: &TopicPartition,
         range: Range<Offset>,
@@ -248,7 +248,7 @@ impl Comparison<'_> {
         let mut source = BatchReader::new(self.source, partition, range.clone());
         let mut mirror = BatchReader::new(self.local, partition, range);
         loop {
-            check_wanted(self.goes_on)?;
+            check_wanted(self.is_wanted)?;
             let pair = [source.next_batch()?, mirror.next_batch()?];
             let Some(offset) = pair.iter().flatten().map(BatchView::base_offset).min() else {
                 return Ok(None);
@@ -264,7 +264,7 @@ impl Comparison<'_> {
     }
 
     /// Each side is read to its end, because a record there may have replaced one in `common`.
-    fn keys(
+    fn compare_keys(
         &mut self,
         partition: &TopicPartition,
         common: &Range<Offset>,
@@ -274,20 +274,20 @@ impl Comparison<'_> {
         let mut parts = vec![(1_u64, 0_u64)];
         let mut first = None;
         while let Some(part @ (modulus, rest)) = parts.pop() {
-            let end = bounds(self.local, partition, true)?.end;
-            let ours = newest(
+            let end = log_range(self.local, partition, true)?.end;
+            let ours = newest_by_key(
                 self.local,
                 (partition, common.start..end),
                 part,
-                self.goes_on,
+                self.is_wanted,
             )?;
             // Compaction goes on during the comparison, and needs the records up to its own time.
-            let end = bounds(self.source, partition, true)?.end;
-            let theirs = newest(
+            let end = log_range(self.source, partition, true)?.end;
+            let theirs = newest_by_key(
                 self.source,
                 (partition, common.start..end),
                 part,
-                self.goes_on,
+                self.is_wanted,
             )?;
             let (Some(mut ours), Some(mut theirs)) = (ours, theirs) else {
                 parts.extend([(2 * modulus, rest), (2 * modulus, rest + modulus)]);
@@ -306,16 +306,20 @@ impl Comparison<'_> {
             theirs.hash(&mut self.digests.source);
             ours.hash(&mut self.digests.mirror);
             self.digests.count += theirs.len() as u64;
-            let lone = |one: &Newest, other: &Newest| {
+            let first_mismatch = |one: &NewestByKey, other: &NewestByKey| {
                 one.iter()
                     .filter(|(key, it)| other.get(key) != Some(it))
                     .map(|(_, (at, _))| *at)
                     .min()
             };
-            first = [first, lone(&ours, &theirs), lone(&theirs, &ours)]
-                .into_iter()
-                .flatten()
-                .min();
+            first = [
+                first,
+                first_mismatch(&ours, &theirs),
+                first_mismatch(&theirs, &ours),
+            ]
+            .into_iter()
+            .flatten()
+            .min();
         }
         Ok(first.map(|at| {
             format!("the key of the record at offset {at} has another newest value on each side")
@@ -324,14 +328,14 @@ impl Comparison<'_> {
 }
 
 /// The newest records of the keys whose hashes leave this rest. `None` if they are too many.
-fn newest(
+fn newest_by_key(
     client: &mut Client,
     range: (&TopicPartition, Range<Offset>),
     (modulus, rest): (u64, u64),
-    goes_on: &dyn Fn() -> bool,
-) -> Result<Option<Newest>> {
-    let mut newest = Newest::new();
-    committed_records(client, range, |_, record| {
+    is_wanted: &dyn Fn() -> bool,
+) -> Result<Option<NewestByKey>> {
+    let mut newest = NewestByKey::new();
+    for_each_committed_record(client, range, |_, record| {
         let key = hash(record.key);
         if record.key.is_some() && key % modulus == rest && newest.len() <= KEYS_MAX {
             let headers: Vec<_> = record.headers.iter().map(|it| (it.key, it.value)).collect();
@@ -340,7 +344,7 @@ fn newest(
                 .map(|value| hash((record.timestamp, value, headers)));
             newest.insert(key, (record.offset, value));
         }
-        check_wanted(goes_on)
+        check_wanted(is_wanted)
     })?;
     Ok((newest.len() <= KEYS_MAX).then_some(newest))
 }

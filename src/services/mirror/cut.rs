@@ -17,7 +17,7 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::tenant::split;
 
 use crate::error::Result;
-use crate::requests::full_name;
+use crate::requests::qualified_name;
 
 /// See the module. The link's status has it, from cluster version 6 on.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -97,25 +97,25 @@ impl TopicCut {
     }
 
     /// Notes the offset of a group that transactions commit for.
-    pub(crate) fn note_consumed(&mut self, index: i32, offset: Offset) {
+    pub(crate) fn record_consumed(&mut self, index: i32, offset: Offset) {
         let offset = offset.min(self.end(index)).0;
         let highest = self.consumed.entry(index).or_default();
         *highest = offset.max(*highest);
     }
 
     /// The partitions that the mirror must copy for the cut to be whole, and how far.
-    pub(crate) fn awaited(&self) -> impl Iterator<Item = (i32, Offset)> {
+    pub(crate) fn required_ends(&self) -> impl Iterator<Item = (i32, Offset)> {
         let written = self.transactional.keys().map(|it| (*it, self.end(*it)));
         written.chain(self.consumed.iter().map(|(it, end)| (*it, Offset(*end))))
     }
 
-    pub(crate) fn is_awaited(&self) -> bool {
-        self.awaited().next().is_some()
+    pub(crate) fn has_required_ends(&self) -> bool {
+        self.required_ends().next().is_some()
     }
 
     /// Whether logs with these ends have all that the cut's transactions wrote and read.
     pub(crate) fn is_reached(&self, name: &str, ends: &Offsets) -> bool {
-        self.awaited()
+        self.required_ends()
             .all(|(index, end)| ends.get(&TopicPartition::new(name, index)) >= Some(&end))
     }
 }
@@ -155,7 +155,7 @@ impl GroupCut {
 }
 
 impl LinkCut {
-    pub(crate) fn of(&self, topic: &MirroredTopic) -> Option<&TopicCut> {
+    pub(crate) fn topic_cut(&self, topic: &MirroredTopic) -> Option<&TopicCut> {
         let known = self.topics.get(&topic.name);
         known.filter(|known| known.id == topic.id.to_string())
     }
@@ -163,7 +163,7 @@ impl LinkCut {
     /// Those of a tenant have its id in front.
     pub(crate) fn group_names(&self) -> impl Iterator<Item = String> {
         let all = self.groups.iter();
-        all.map(|it| full_name(it.tenant.as_deref(), &it.id))
+        all.map(|it| qualified_name(it.tenant.as_deref(), &it.id))
     }
 
     pub(crate) fn group(&self, tenant: Option<&str>, id: &str) -> Option<&GroupCut> {
@@ -201,7 +201,7 @@ impl GapSearch {
     }
 
     /// For a topic that has reached the cut. `None` if the time is over first.
-    pub(crate) fn finds_gap(
+    pub(crate) fn search_topic(
         &mut self,
         local: &mut Client,
         (name, cut): (&str, &TopicCut),

@@ -24,20 +24,21 @@ use streambus_proto::records::{BatchView, Record};
 
 use crate::error::{MirrorError, Result};
 use crate::failback::steps::Failback;
-use crate::options::latest;
+use crate::options::latest_mirrors;
 use crate::read::{
-    Transactions, aborted_by, committed_records, is_cleaned, open_at, outrunning_retention,
+    TransactionStarts, for_each_committed_record, read_past_retention,
+    transactions_aborted_by_switch, transactions_open_at, was_compacted_from,
 };
 use crate::requests::partitions_of;
-use crate::settings::{LinkSettings, Selection};
+use crate::settings::{LinkSelection, LinkSettings};
 use crate::tail_file::TailFile;
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
 
 /// A topic here, and the one that took over from it.
-pub(crate) struct Return {
+pub(crate) struct FailbackTopic {
     pub(crate) own: Topic,
-    other: MirroredTopic,
+    successor: MirroredTopic,
     source: MirrorSource,
     /// Whether an earlier run has cut it.
     pub(crate) is_cut: bool,
@@ -81,10 +82,10 @@ fn fork_sum(topic: &MirroredTopic) -> i128 {
 
 /// A link takes a topic with two underscores in front only by its name. These settings name each
 /// such topic that their pattern matches, and that `other` has taken over.
-fn naming_returns(
+fn name_taken_over_topics(
     settings: &LinkSettings,
     local: &mut Client,
-    other: &mut Client,
+    new_source: &mut Client,
 ) -> Result<LinkSettings> {
     let selection = settings.selection()?;
     let mut named = settings.clone();
@@ -94,11 +95,11 @@ fn naming_returns(
         .iter()
         .map(|it| it.id)
         .collect();
-    for topic in mirrors_at(other)?.topics {
+    for topic in source_mirrors(new_source)?.topics {
         if own.contains(&topic.source.topic_id)
             && !topic.state.is_mirror()
-            && !selection.names(&topic.name)
-            && selection.refusal(&topic.name).is_some()
+            && !selection.spells_out(&topic.name)
+            && selection.reason_left_out(&topic.name).is_some()
         {
             named.topics.extend([",", &topic.name]);
         }
@@ -106,8 +107,8 @@ fn naming_returns(
     Ok(named)
 }
 
-fn mirrors_at(other: &mut Client) -> Result<Mirrors> {
-    latest(other, true).map_err(|error| match error {
+fn source_mirrors(new_source: &mut Client) -> Result<Mirrors> {
+    latest_mirrors(new_source, true).map_err(|error| match error {
         MirrorError::Client(ClientError::Unsupported(_)) => MirrorError::Conflict(
             "the source is no StreamBus cluster, so it has not taken over from this one".to_owned(),
         ),
@@ -116,16 +117,16 @@ fn mirrors_at(other: &mut Client) -> Result<Mirrors> {
 }
 
 /// The topics of this cluster from which `other` has taken over.
-pub(crate) fn returns(
+pub(crate) fn find_failback_topics(
     local: &mut Client,
-    other: &mut Client,
-    (link, selection): (&str, &Selection),
-) -> Result<Vec<Return>> {
-    let theirs = mirrors_at(other)?;
-    let ours = latest(local, true)?;
+    new_source: &mut Client,
+    (link, selection): (&str, &LinkSelection),
+) -> Result<Vec<FailbackTopic>> {
+    let at_source = source_mirrors(new_source)?;
+    let local_mirrors = latest_mirrors(local, true)?;
     let view = local.metadata(None)?;
     let mut found = Vec::new();
-    for topic in theirs
+    for topic in at_source
         .topics
         .into_iter()
         .filter(|topic| selection.has_topic(&topic.name))
@@ -137,7 +138,7 @@ pub(crate) fn returns(
         else {
             continue;
         };
-        let state = ours.topics.iter().find(|one| one.id == own.id);
+        let state = local_mirrors.topics.iter().find(|one| one.id == own.id);
         let follows = state.filter(|state| state.source.topic_id == topic.id);
         let refused = |why: &str| {
             Err(MirrorError::Conflict(format!(
@@ -166,12 +167,16 @@ pub(crate) fn returns(
         }
         let source = MirrorSource {
             link: link.to_owned(),
-            cluster: other.router().cluster_id().unwrap_or_default().to_owned(),
+            cluster: new_source
+                .router()
+                .cluster_id()
+                .unwrap_or_default()
+                .to_owned(),
             topic_id: topic.id,
         };
-        found.push(Return {
+        found.push(FailbackTopic {
             own: own.clone(),
-            other: topic,
+            successor: topic,
             source,
             is_cut,
         });
@@ -181,14 +186,17 @@ pub(crate) fn returns(
 }
 
 /// The selected topics of this cluster that neither return nor are mirrors.
-pub(crate) fn left_out(
+pub(crate) fn topics_left_out(
     local: &mut Client,
-    selection: &Selection,
-    returning: &[Return],
+    selection: &LinkSelection,
+    returning: &[FailbackTopic],
 ) -> Result<Vec<String>> {
-    let ours = latest(local, false)?;
+    let local_mirrors = latest_mirrors(local, false)?;
     let view = local.metadata(None)?;
-    let mirrors = ours.topics.iter().filter(|one| one.state.is_mirror());
+    let mirrors = local_mirrors
+        .topics
+        .iter()
+        .filter(|one| one.state.is_mirror());
     let covered: HashSet<&str> = mirrors
         .map(|one| one.name.as_str())
         .chain(returning.iter().map(|one| &*one.own.name))
@@ -198,14 +206,17 @@ pub(crate) fn left_out(
     Ok(names.map(str::to_owned).collect())
 }
 
-impl Return {
+impl FailbackTopic {
     fn fork(&self, index: i32) -> Option<&Fork> {
-        self.other.forks.iter().find(|fork| fork.partition == index)
+        self.successor
+            .forks
+            .iter()
+            .find(|fork| fork.partition == index)
     }
 
     /// Where a partition is cut: at the fork, or earlier if this cluster has lost records before it
     /// and has given their offsets to others.
-    fn cut(&self, local: &mut Client, partition: &TopicPartition) -> Result<Offset> {
+    fn cut_offset(&self, local: &mut Client, partition: &TopicPartition) -> Result<Offset> {
         let Some(fork) = self.fork(partition.index) else {
             return Ok(Offset(0));
         };
@@ -233,7 +244,11 @@ impl Return {
     }
 
     /// The tails as they are now.
-    pub(crate) fn tails(&self, local: &mut Client, other: &mut Client) -> Result<Vec<Tail>> {
+    pub(crate) fn find_tails(
+        &self,
+        local: &mut Client,
+        new_source: &mut Client,
+    ) -> Result<Vec<Tail>> {
         local.metadata(Some(&[&self.own.name]))?;
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
         let ends = local
@@ -241,7 +256,7 @@ impl Return {
             .whole()?;
         let name = &*self.own.name;
         let mut is_compacted = false;
-        for side in [&mut *local, &mut *other] {
+        for side in [&mut *local, &mut *new_source] {
             is_compacted |= side
                 .gather_configs(ConfigOwner::Topic, &[name], None)?
                 .whole()?[name]
@@ -250,14 +265,15 @@ impl Return {
         }
         let tail = |partition: &TopicPartition| {
             let end = ends[partition];
-            let cut = self.cut(local, partition)?.min(end);
+            let cut = self.cut_offset(local, partition)?.min(end);
             // This log cannot go on if the other has lost records or tombstones after the cut.
             let anew = cut.0 > 0
-                && (other
+                && (new_source
                     .log_range(partition, Isolation::ReadUncommitted)?
                     .start
                     > cut
-                    || (is_compacted && (cut < end || is_cleaned(other, partition, cut)?)));
+                    || (is_compacted
+                        && (cut < end || was_compacted_from(new_source, partition, cut)?)));
             Ok(Tail {
                 topic: partition.topic.to_string(),
                 partition: partition.index,
@@ -281,7 +297,11 @@ impl Return {
     }
 
     /// Waits until the read-only topic grows no more.
-    pub(crate) fn await_rest(&self, local: &mut Client, timeout: Duration) -> Result<()> {
+    pub(crate) fn await_transactions_end(
+        &self,
+        local: &mut Client,
+        timeout: Duration,
+    ) -> Result<()> {
         let began = Instant::now();
         for partition in partitions_of(&self.own) {
             while local
@@ -300,9 +320,9 @@ impl Return {
     }
 
     /// Writes the committed records that the cut loses to a file, durably.
-    pub(crate) fn save(
+    pub(crate) fn save_tails(
         &self,
-        (local, other): (&mut Client, &mut Client),
+        (local, new_source): (&mut Client, &mut Client),
         tails: &mut [Tail],
         request: &Failback<'_>,
     ) -> Result<()> {
@@ -312,7 +332,7 @@ impl Return {
         let ranges: Vec<_> = tails.iter().map(|tail| (tail.cut, tail.end)).collect();
         let mut file = TailFile::new(folder, &self.own.name, (self.own.id, ranges));
         let path = file.path();
-        let unwritten = |error: std::io::Error| {
+        let write_error = |error: std::io::Error| {
             MirrorError::Conflict(format!(
                 "{} can't be written: {error}; the topic is read-only, and not cut",
                 path.display()
@@ -323,10 +343,13 @@ impl Return {
             // The other cluster has aborted these, though they may have been committed here.
             let listed = self
                 .fork(partition.index)
-                .map_or(Some(Transactions::new()), |fork| {
-                    aborted_by(other, partition, fork)
+                .map_or(Some(TransactionStarts::new()), |fork| {
+                    transactions_aborted_by_switch(new_source, partition, fork)
                 });
-            let aborted = listed.map_or_else(|| open_at(local, partition, Offset(tail.cut)), Ok)?;
+            let aborted = listed.map_or_else(
+                || transactions_open_at(local, partition, Offset(tail.cut)),
+                Ok,
+            )?;
             let first = aborted
                 .values()
                 .copied()
@@ -340,13 +363,13 @@ impl Return {
                     return Ok(());
                 }
                 saved += 1;
-                file.write(&line(partition, record)).map_err(unwritten)
+                file.write(&line(partition, record)).map_err(write_error)
             };
             let read = |local: &mut Client, range| {
-                committed_records(local, (partition, range), &mut write)
+                for_each_committed_record(local, (partition, range), &mut write)
             };
             if let Some(start) =
-                outrunning_retention(local, (partition, first..Offset(tail.end)), read)?
+                read_past_retention(local, (partition, first..Offset(tail.end)), read)?
             {
                 note(&format!(
                     "offsets {first} to {} of {partition} were deleted here, and may be neither mirrored nor saved",
@@ -355,7 +378,7 @@ impl Return {
             }
             (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
         }
-        file.publish().map_err(unwritten)
+        file.publish().map_err(write_error)
     }
 
     /// Replaces the topic with an empty mirror. Its new id makes every registry forget what it has
@@ -368,7 +391,7 @@ impl Return {
         for (_, outcome) in local.delete_topics(&[name])? {
             outcome.map_err(|refusal| refusal.of(name))?;
         }
-        crate::follow::create(local, &self.own, self.source.clone(), &configs[name])
+        crate::follow::create_mirror_topic(local, &self.own, self.source.clone(), &configs[name])
     }
 
     pub(crate) fn cut_at(&self, local: &mut Client, tails: &[Tail]) -> Result<()> {

@@ -13,17 +13,19 @@ use streambus_proto::ids::LeaderEpoch;
 use crate::cut::LinkCut;
 use crate::error::{MirrorError, Result};
 use crate::follow::not_carried;
-use crate::operations::chosen;
-use crate::options::{Ending, LinkOptions, edit, find, latest, topics_of};
-use crate::pattern::unmatched;
-use crate::read::aborted_by;
-use crate::requests::across_tenants;
-use crate::rewind::{self, Rewind, RewoundTail, chosen_cut, is_failing_over, keeps_its_tail};
-use crate::settings::{LinkSettings, holds_schemas};
+use crate::operations::matching_topics;
+use crate::options::{
+    LinkEnding, LinkOptions, edit_link_options, find_link, latest_mirrors, topics_of_link,
+};
+use crate::pattern::unmatched_names;
+use crate::read::transactions_aborted_by_switch;
+use crate::requests::all_tenants_client;
+use crate::rewind::{self, Rewind, RewoundTail, choose_cut, is_failing_over, keeps_its_tail};
+use crate::settings::{LinkSettings, is_schemas_topic};
 use crate::status;
 use crate::status::{LinkStatus, TopicStatus};
 use crate::tail_file::RecordLine;
-use crate::torn::{ProducerAtRisk, name_risks};
+use crate::torn::{ProducerAtRisk, add_risks_to_report};
 
 /// Longer than an election.
 const STATUS_PATIENCE: Duration = Duration::from_secs(15);
@@ -74,7 +76,7 @@ pub struct PartitionSwitch {
 }
 
 impl PartitionSwitch {
-    fn compare_with(&mut self, known: &TopicStatus) {
+    fn add_source_offsets(&mut self, known: &TopicStatus) {
         // A stopped topic's source may have other records at the same offsets.
         let end = known
             .source_ends
@@ -133,14 +135,16 @@ impl Failover<'_> {
     /// # Errors
     /// If a partition has no leader, or the folder cannot be written. Run it again then.
     pub fn run(&self, client: &mut Client) -> Result<SwitchReport> {
-        let client = &mut across_tenants(client)?;
+        let client = &mut all_tenants_client(client)?;
         let name = self.name;
-        let mirrors = latest(client, false)?;
-        chosen(&mirrors, name, self.topics)?;
+        let mirrors = latest_mirrors(client, false)?;
+        matching_topics(&mirrors, name, self.topics)?;
         self.require_status(client)?;
         await_status(client, name);
         let before = last_status(client, name, &mirrors);
-        let options = find(&mirrors, name).and_then(LinkOptions::of).ok();
+        let options = find_link(&mirrors, name)
+            .and_then(LinkOptions::from_link)
+            .ok();
         // The link ends only after the plans are made.
         let has_ended = options.as_ref().is_some_and(|it| it.ending.is_some());
         let mut prepared = Preparation::default();
@@ -150,19 +154,19 @@ impl Failover<'_> {
         if self.dry_run {
             return match prepared.failures.pop_first() {
                 Some((_, error)) => Err(error),
-                None => report(client, (name, self.topics), &before, Some(prepared)),
+                None => build_report(client, (name, self.topics), &before, Some(prepared)),
             };
         }
         if options.is_some() && self.topics.is_none() && prepared.failures.is_empty() {
-            edit(client, name, |options, _| {
-                options.ending.get_or_insert(Ending::FailedOver);
+            edit_link_options(client, name, |options, _| {
+                options.ending.get_or_insert(LinkEnding::FailedOver);
                 options.job = None;
                 Ok(())
             })?;
         }
-        let mirrors = latest(client, false)?;
+        let mirrors = latest_mirrors(client, false)?;
         let mut status = last_status(client, name, &mirrors);
-        let mut left = chosen(&mirrors, name, self.topics)?;
+        let mut left = matching_topics(&mirrors, name, self.topics)?;
         left.retain(|it| it.state.is_mirror() && !prepared.failures.contains_key(&it.name));
         let switched = switch_all(client, &left, &status);
         if let Some((_, error)) = prepared.failures.pop_first() {
@@ -173,12 +177,12 @@ impl Failover<'_> {
         let after = last_status(client, name, &mirrors);
         status.groups_ahead.extend(before.groups_ahead);
         status.groups_ahead.extend(after.groups_ahead);
-        report(client, (name, self.topics), &status, Some(prepared))
+        build_report(client, (name, self.topics), &status, Some(prepared))
     }
 
     /// Refuses a user who may not read the cut. The failover would tear transactions unasked.
     fn require_status(&self, client: &mut Client) -> Result<()> {
-        if self.allows_torn || !status::is_hidden(client) {
+        if self.allows_torn || !status::is_read_denied(client) {
             return Ok(());
         }
         Err(MirrorError::Conflict(format!(
@@ -190,10 +194,10 @@ impl Failover<'_> {
     /// Plans the return to the last whole cut, and moves the readers there.
     fn prepare(&self, client: &mut Client, mirrors: &Mirrors) -> Result<Preparation> {
         let mut prepared = Preparation::default();
-        for topic in chosen(mirrors, self.name, self.topics)? {
+        for topic in matching_topics(mirrors, self.name, self.topics)? {
             let takes_batches = matches!(topic.state, MirrorState::Mirroring | MirrorState::Paused);
             match (self.dry_run, self.allows_torn) {
-                (false, false) if takes_batches => rewind::stop(client, topic)?,
+                (false, false) if takes_batches => rewind::stop_for_failover(client, topic)?,
                 // An earlier run may have planned a rewind.
                 (false, true) if is_failing_over(topic) => {
                     let count = topic.partition_count.unsigned_abs() as usize;
@@ -203,11 +207,11 @@ impl Failover<'_> {
             }
         }
         // No floor rises any more, so none is beyond the cut in this status.
-        let mirrors = latest(client, true)?;
+        let mirrors = latest_mirrors(client, true)?;
         await_status(client, self.name);
         let status = status::read::<LinkStatus>(client, self.name)?.unwrap_or_default();
-        let mut topics = chosen(&mirrors, self.name, self.topics)?;
-        let Some(cut) = chosen_cut(client, &status, &topics) else {
+        let mut topics = matching_topics(&mirrors, self.name, self.topics)?;
+        let Some(cut) = choose_cut(client, &status, &topics) else {
             return Ok(prepared);
         };
         if self.allows_torn {
@@ -219,11 +223,11 @@ impl Failover<'_> {
         topics.retain(|it| it.state.is_mirror() && !it.state.is_unsettled() && !keeps_its_tail(it));
         let mut rewind = Rewind::new(cut, &status);
         for topic in topics {
-            let planned = rewind.add(client, topic).and_then(|()| {
+            let planned = rewind.find_tails(client, topic).and_then(|()| {
                 if self.dry_run {
                     return Ok(None);
                 }
-                rewind.plan(client, topic, (self.folder, self.line))
+                rewind.save_and_plan(client, topic, (self.folder, self.line))
             });
             let name = topic.name.clone();
             match planned {
@@ -265,7 +269,7 @@ fn switch_all(client: &mut Client, topics: &[&MirroredTopic], status: &LinkStatu
 
 impl Preparation {
     /// Adds the rewind to a report. A dry run has the ends from before it.
-    fn tell(self, report: &mut SwitchReport) {
+    fn add_to_report(self, report: &mut SwitchReport) {
         for one in &mut report.partitions {
             let partition = TopicPartition::new(&*one.topic, one.partition);
             let Some(RewoundTail { removed, open, .. }) = self.tails.get(&partition) else {
@@ -281,7 +285,7 @@ impl Preparation {
                 removed: one.removed,
                 rewound: removed.end.0 - removed.start.0,
                 file: self.files.get(&one.topic).cloned(),
-                ..switch(&one.topic, (one.partition, removed.start.0), aborted)
+                ..partition_switch(&one.topic, (one.partition, removed.start.0), aborted)
             };
         }
         let topics: BTreeSet<&str> = self.tails.keys().map(|it| &*it.topic).collect();
@@ -320,7 +324,7 @@ fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus
         Ok(None) => unknown("it has none yet".to_owned()),
         Err(error) => unknown(error.to_string()),
     };
-    for topic in topics_of(mirrors, name)
+    for topic in topics_of_link(mirrors, name)
         .into_iter()
         .filter(|it| keeps_its_tail(it))
     {
@@ -330,7 +334,7 @@ fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus
 }
 
 /// The link's notes, and what these topics lack besides their tails.
-pub(crate) fn losses(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
+pub(crate) fn loss_notes(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
     let mut notes = status.notes.clone();
     for topic in topics {
         let (name, Some(known)) = (&topic.name, status.topics.get(&topic.name)) else {
@@ -355,10 +359,10 @@ pub(crate) fn losses(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<Stri
 }
 
 /// Notes about the groups at risk, after a failover.
-pub(crate) fn risks(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
+pub(crate) fn group_risk_notes(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
     let cut = status.next_cut.as_ref().or(status.cut.as_ref());
     let groups = groups_at_risk(status, cut, topics);
-    groups.iter().map(|name| risk(name)).collect()
+    groups.iter().map(|name| group_risk_note(name)).collect()
 }
 
 /// The groups whose offsets may be ahead of what they wrote. Those of a cut are not, if the cut has
@@ -370,7 +374,7 @@ fn groups_at_risk(
 ) -> Vec<String> {
     let has_topic = |cut: &LinkCut, topic: &MirroredTopic| {
         let known = status.topics.get(&topic.name);
-        known.is_none_or(|it| it.stop.is_none() && cut.of(topic).is_some())
+        known.is_none_or(|it| it.stop.is_none() && cut.topic_cut(topic).is_some())
     };
     let whole = cut.filter(|cut| topics.iter().all(|topic| has_topic(cut, topic)));
     let fitting: Vec<String> = whole.into_iter().flat_map(LinkCut::group_names).collect();
@@ -381,7 +385,7 @@ fn groups_at_risk(
         .collect()
 }
 
-fn risk(group: &str) -> String {
+fn group_risk_note(group: &str) -> String {
     format!(
         "group {group:?} may be ahead of the records that it wrote; if it writes any, move it back"
     )
@@ -392,31 +396,33 @@ fn risk(group: &str) -> String {
 /// # Errors
 /// If there is no such link or topic.
 pub fn promotion(client: &mut Client, name: &str, topics: Option<&str>) -> Result<SwitchReport> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = latest(client, false)?;
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = latest_mirrors(client, false)?;
     let mut status = last_status(client, name, &mirrors);
     status
         .notes
         .extend(status.job.take().into_iter().flat_map(|job| job.notes));
-    report(client, (name, topics), &status, None)
+    build_report(client, (name, topics), &status, None)
 }
 
-fn report(
+fn build_report(
     client: &mut Client,
     (name, topics): (&str, Option<&str>),
     status: &LinkStatus,
     failover: Option<Preparation>,
 ) -> Result<SwitchReport> {
     let is_forced = failover.is_some();
-    let mirrors = latest(client, true)?;
-    let all = topics_of(&mirrors, name).into_iter().map(|it| &*it.name);
-    let unknown = unmatched(topics.unwrap_or_default(), all);
-    let topics = chosen(&mirrors, name, topics)?;
-    let options = find(&mirrors, name).and_then(LinkOptions::of);
+    let mirrors = latest_mirrors(client, true)?;
+    let all = topics_of_link(&mirrors, name)
+        .into_iter()
+        .map(|it| &*it.name);
+    let unknown = unmatched_names(topics.unwrap_or_default(), all);
+    let topics = matching_topics(&mirrors, name, topics)?;
+    let options = find_link(&mirrors, name).and_then(LinkOptions::from_link);
     let settings = options.map_or_else(|_| LinkSettings::new(String::new()), |it| it.settings);
     let mut report = SwitchReport {
         partitions: Vec::new(),
-        notes: losses(status, &topics),
+        notes: loss_notes(status, &topics),
         groups_at_risk: Vec::new(),
         producers_at_risk: Vec::new(),
         partitions_at_risk: Vec::new(),
@@ -438,39 +444,43 @@ fn report(
     }
     for topic in &topics {
         let mut own = if topic.state.is_mirror() {
-            expected(client, topic)?
+            expected_switches(client, topic)?
         } else {
-            forks(client, topic)
+            completed_switches(client, topic)
         };
         if let Some(known) = status.topics.get(&topic.name) {
             for one in &mut own {
-                one.compare_with(known);
+                one.add_source_offsets(known);
             }
         }
-        if is_forced && holds_schemas(&topic.name) {
+        if is_forced && is_schemas_topic(&topic.name) {
             let skips_ids = client.cluster_version()? >= Some(3);
-            report
-                .notes
-                .extend(own.iter().filter_map(|one| lost_schemas(one, skips_ids)));
+            report.notes.extend(
+                own.iter()
+                    .filter_map(|one| lost_schemas_note(one, skips_ids)),
+            );
         }
         report.partitions.extend(own);
     }
     if let Some(prepared) = failover {
-        let cut = chosen_cut(client, status, &topics);
-        let all = topics_of(&mirrors, name);
+        let cut = choose_cut(client, status, &topics);
+        let all = topics_of_link(&mirrors, name);
         report.groups_at_risk = groups_at_risk(status, cut, &all);
-        let risks = report.groups_at_risk.iter().map(|name| risk(name));
+        let risks = report
+            .groups_at_risk
+            .iter()
+            .map(|name| group_risk_note(name));
         report.notes.extend(risks);
         report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
-        prepared.tell(&mut report);
-        name_risks(client, (status, cut), all, &mut report);
+        prepared.add_to_report(&mut report);
+        add_risks_to_report(client, (status, cut), all, &mut report);
     }
     let mut seen = BTreeSet::new();
     report.notes.retain(|note| seen.insert(note.clone()));
     Ok(report)
 }
 
-fn lost_schemas(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
+fn lost_schemas_note(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
     let lacks = match switch.source_end {
         Some(end) if end > switch.offset => "lacks",
         Some(_) if skips_ids => return None,
@@ -487,7 +497,7 @@ fn lost_schemas(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
     ))
 }
 
-fn switch(
+fn partition_switch(
     topic: &str,
     (partition, offset): (i32, i64),
     aborted: Vec<AbortedTransaction>,
@@ -505,9 +515,9 @@ fn switch(
     }
 }
 
-fn forks(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
+fn completed_switches(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
     let of_fork = |fork: &Fork| {
-        let all = aborted_by(
+        let all = transactions_aborted_by_switch(
             client,
             &TopicPartition::new(&*topic.name, fork.partition),
             fork,
@@ -519,7 +529,7 @@ fn forks(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
         });
         PartitionSwitch {
             aborted_count: fork.aborted_count,
-            ..switch(
+            ..partition_switch(
                 &topic.name,
                 (fork.partition, fork.offset.0),
                 aborted.collect(),
@@ -529,7 +539,7 @@ fn forks(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
     topic.forks.iter().map(of_fork).collect()
 }
 
-fn expected(client: &mut Client, topic: &MirroredTopic) -> Result<Vec<PartitionSwitch>> {
+fn expected_switches(client: &mut Client, topic: &MirroredTopic) -> Result<Vec<PartitionSwitch>> {
     let partitions =
         (0..topic.partition_count).map(|index| TopicPartition::new(topic.name.as_str(), index));
     let partitions: Vec<TopicPartition> = partitions.collect();
@@ -541,7 +551,7 @@ fn expected(client: &mut Client, topic: &MirroredTopic) -> Result<Vec<PartitionS
             first_offset: one.start.0,
         });
         let end = client.mirror_position(partition)?.log_end;
-        Ok(switch(
+        Ok(partition_switch(
             &topic.name,
             (partition.index, end.0),
             aborted.collect(),

@@ -30,36 +30,39 @@ use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 
 use crate::error::{MirrorError, Result};
-use crate::link::{ActiveLink, Local};
-use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, topics_of};
-use crate::requests::{ends_now, now_ms, partitions_of};
-use crate::rewind::has_stopped;
-use crate::source::Source;
+use crate::link::{ActiveLink, LocalClient};
+use crate::options::{
+    Job, JobKind, LinkEnding, LinkOptions, edit_link_options, find_link, latest_mirrors,
+    topics_of_link,
+};
+use crate::requests::{available_high_watermarks, now_ms, partitions_of};
+use crate::rewind::has_stopped_on_error;
+use crate::source::SourceClient;
 use crate::status::{JobState, JobStatus, LinkStatus};
 use crate::{identity, status};
 
-pub(crate) use schemas::{hidden_schemas, not_carried};
-pub(crate) use topics::{create, mirrors_of, plan};
+pub(crate) use schemas::{hidden_schemas_note, not_carried};
+pub(crate) use topics::{create_mirror_topic, plan_new_topics, topics_mirrored_from};
 
-const PAUSE: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 /// The pause while a job runs. Producers wait during a promotion.
-const JOB_PAUSE: Duration = Duration::from_millis(100);
+const JOB_ROUND_INTERVAL: Duration = Duration::from_millis(100);
 /// How often settings and ACLs are compared.
 const SETTINGS_EVERY: Duration = Duration::from_secs(3);
 /// The most notes of one kind. The others are counted.
 const NOTES_MAX: usize = 1_000;
 
 /// The state of the node that follows a link.
-struct Follower {
+struct LinkFollower {
     link: Arc<ActiveLink>,
-    local: Local,
-    source: Source,
+    local: LocalClient,
+    source: SourceClient,
     status: LinkStatus,
     notes: BTreeMap<&'static str, Vec<String>>,
     /// For each topic, ends of the source that the mirror has not reached, and their time.
-    targets: BTreeMap<String, (i64, Offsets)>,
+    lag_targets: BTreeMap<String, (i64, Offsets)>,
     /// Since when the source does not list a topic.
-    missing: BTreeMap<String, Instant>,
+    missing_since: BTreeMap<String, Instant>,
     /// Whether the source had topics to create in this round.
     has_new_topics: bool,
     /// Whether the status may have the fields of cluster version 4.
@@ -67,21 +70,21 @@ struct Follower {
     /// Whether a failover can go back to a cut.
     has_sixth_version: bool,
     cuts: cuts::Cuts,
-    fronts: fronts::Fronts,
+    log_starts: fronts::LogStarts,
     groups: groups::GroupPass,
     tenants: tenants::Tenants,
-    names: acls::KnownNames,
+    resource_names: acls::KnownNames,
     /// Why rights or settings may be behind. A promotion waits for them.
-    unfollowed: Option<String>,
+    promotion_blocker: Option<String>,
     settings_compared: Option<Instant>,
     tenants_counted: Option<Instant>,
-    schemas_sought: Option<Instant>,
+    schemas_probed: Option<Instant>,
     promotion: Option<promote::Promotion>,
     verification: Option<verify::Verification>,
 }
 
 /// Both sides at one time.
-struct Survey {
+struct RoundSnapshot {
     /// The source.
     view: ClusterView,
     /// The topics of the link that are still mirrors.
@@ -91,9 +94,9 @@ struct Survey {
     local_ends: Offsets,
 }
 
-impl Survey {
+impl RoundSnapshot {
     /// The source of a mirror, unless it was deleted.
-    fn source_of(&self, topic: &MirroredTopic) -> Option<&Topic> {
+    fn source_topic(&self, topic: &MirroredTopic) -> Option<&Topic> {
         let place = self
             .view
             .topics
@@ -103,7 +106,7 @@ impl Survey {
     }
 
     fn partitions(&self, topics: &[MirroredTopic]) -> Vec<TopicPartition> {
-        let sources = topics.iter().filter_map(|topic| self.source_of(topic));
+        let sources = topics.iter().filter_map(|topic| self.source_topic(topic));
         sources.flat_map(partitions_of).collect()
     }
 
@@ -113,75 +116,83 @@ impl Survey {
     }
 }
 
-fn lag_notes(there: &[Gap], here: &[Gap]) -> Vec<String> {
-    let there = there
+fn lag_notes(source_gaps: &[Gap], local_gaps: &[Gap]) -> Vec<String> {
+    let source_gaps = source_gaps
         .iter()
         .map(|gap| format!("the lag leaves out, at the source, {gap}"));
-    there
-        .chain(here.iter().map(|gap| format!("the lag leaves out {gap}")))
+    source_gaps
+        .chain(
+            local_gaps
+                .iter()
+                .map(|gap| format!("the lag leaves out {gap}")),
+        )
         .collect()
 }
 
 /// The follower's thread. It runs on every node, and mostly waits.
 pub(crate) fn run(link: &Arc<ActiveLink>) {
-    let mut local = Local::new(&link.entry);
-    let mut follower = None::<Follower>;
-    while !link.is_over() {
-        let outcome = match local.client().and_then(status::is_led_here) {
-            Ok(true) => match follower.take().map_or_else(|| Follower::new(link), Ok) {
-                Ok(found) => follower.insert(found).round(),
+    let mut local = LocalClient::new(&link.entry);
+    let mut follower = None::<LinkFollower>;
+    while !link.is_shut_down() {
+        let outcome = match local.client().and_then(status::leads_status_topic) {
+            Ok(true) => match follower.take().map_or_else(|| LinkFollower::new(link), Ok) {
+                Ok(found) => follower.insert(found).run_round(),
                 Err(error) => Err(error),
             },
             Ok(false) => {
                 follower = None;
-                link.set_rewound_ms(None);
+                link.set_rewind_time_ms(None);
                 Ok(())
             }
             Err(error) => Err(error),
         };
         if let Err(error) = outcome {
-            link.failed(&error);
+            link.record_failure(&error);
         }
         let job = follower.as_ref().and_then(|it| it.status.job.as_ref());
         let is_busy = job.is_some_and(|job| job.state == JobState::Running);
-        std::thread::sleep(if is_busy { JOB_PAUSE } else { PAUSE });
+        std::thread::sleep(if is_busy {
+            JOB_ROUND_INTERVAL
+        } else {
+            ROUND_INTERVAL
+        });
     }
 }
 
-impl Follower {
-    fn new(link: &Arc<ActiveLink>) -> Result<Follower> {
-        let mut local = Local::new(&link.entry);
-        let status = status::of_link(local.client()?, &link.name, link.created_ms)?;
-        Ok(Follower {
+impl LinkFollower {
+    fn new(link: &Arc<ActiveLink>) -> Result<LinkFollower> {
+        let mut local = LocalClient::new(&link.entry);
+        let status = status::read_link_status(local.client()?, &link.name, link.created_ms)?;
+        Ok(LinkFollower {
             link: Arc::clone(link),
             local,
-            source: Source::new(link.settings.source.clone(), link),
+            source: SourceClient::new(link.settings.source.clone(), link),
             // They stay while the source is down, because a failover reports them.
             notes: status
                 .iter()
                 .map(|it| ("earlier", it.notes.clone()))
                 .collect(),
             status: status.unwrap_or_default(),
-            targets: BTreeMap::new(),
-            missing: BTreeMap::new(),
+            lag_targets: BTreeMap::new(),
+            missing_since: BTreeMap::new(),
             has_new_topics: false,
             has_fourth_version: false,
             has_sixth_version: false,
             cuts: cuts::Cuts::default(),
-            fronts: fronts::Fronts::default(),
+            log_starts: fronts::LogStarts::default(),
             groups: groups::GroupPass::default(),
             tenants: tenants::Tenants::default(),
-            names: acls::KnownNames::new(),
-            unfollowed: None,
+            resource_names: acls::KnownNames::new(),
+            promotion_blocker: None,
             settings_compared: None,
             tenants_counted: None,
-            schemas_sought: None,
+            schemas_probed: None,
             promotion: None,
             verification: None,
         })
     }
 
-    fn note(&mut self, kind: &'static str, mut notes: Vec<String>) {
+    fn set_notes(&mut self, kind: &'static str, mut notes: Vec<String>) {
         if notes.len() > NOTES_MAX {
             let more = notes.split_off(NOTES_MAX).len();
             notes.push(format!("and {more} more notes about {kind}"));
@@ -189,12 +200,12 @@ impl Follower {
         self.notes.insert(kind, notes);
     }
 
-    fn round(&mut self) -> Result<()> {
-        let mirrors = latest(self.local.client()?, false)?;
-        let Ok(link) = find(&mirrors, &self.link.name) else {
+    fn run_round(&mut self) -> Result<()> {
+        let mirrors = latest_mirrors(self.local.client()?, false)?;
+        let Ok(link) = find_link(&mirrors, &self.link.name) else {
             return Ok(());
         };
-        let options = LinkOptions::of(link)?;
+        let options = LinkOptions::from_link(link)?;
         if options.created_ms != self.link.created_ms || options.settings != self.link.settings {
             return Ok(());
         }
@@ -204,26 +215,26 @@ impl Follower {
             let Some(job) = options.job.filter(|job| job.kind == JobKind::Verify) else {
                 return Ok(());
             };
-            self.work(
+            self.advance_job(
                 &job,
                 &Err(MirrorError::Conflict("the link has ended".to_owned())),
             );
             status::write(self.local.client()?, &self.link.name, &self.status)?;
-            return self.close(&job);
+            return self.remove_finished_job(&job);
         }
-        self.note_stops(&mirrors);
+        self.record_stop_reasons(&mirrors);
         if !self.has_sixth_version {
             let version = self.local.client()?.cluster_version()?;
             self.has_fourth_version = version >= Some(4);
             self.has_sixth_version = version >= Some(6);
         }
-        let view = self.view_source(&mirrors);
+        let view = self.fetch_source_metadata(&mirrors);
         self.status.is_source_down = view.is_err();
-        let survey = view.and_then(|view| self.follow(view, &mirrors, options.is_paused));
-        let failure = survey.as_ref().err().map(ToString::to_string);
-        self.status.error = failure.or_else(|| self.link.trouble());
+        let snapshot = view.and_then(|view| self.follow_source(view, &mirrors, options.is_paused));
+        let failure = snapshot.as_ref().err().map(ToString::to_string);
+        self.status.error = failure.or_else(|| self.link.persistent_failure());
         if let Some(job) = &options.job {
-            self.work(job, &survey);
+            self.advance_job(job, &snapshot);
         } else {
             (self.promotion, self.verification) = (None, None);
             self.status
@@ -231,7 +242,7 @@ impl Follower {
                 .take_if(|job| job.state == JobState::Running);
         }
         // The round may have created topics, or waited long for the source.
-        let mirrors = latest(self.local.client()?, false)?;
+        let mirrors = latest_mirrors(self.local.client()?, false)?;
         let advanced = self.advance_cut(&mirrors);
         let mut seen = BTreeSet::new();
         self.status.notes = self
@@ -242,56 +253,58 @@ impl Follower {
             .cloned()
             .collect();
         status::write(self.local.client()?, &self.link.name, &self.status)?;
-        options.job.map_or(Ok(()), |job| self.close(&job))?;
+        options
+            .job
+            .map_or(Ok(()), |job| self.remove_finished_job(&job))?;
         advanced.and_then(|()| self.raise_floors(&mirrors))
     }
 
     /// Another cluster at the source's address counts as a source that is down.
-    fn view_source(&mut self, mirrors: &Mirrors) -> Result<ClusterView> {
+    fn fetch_source_metadata(&mut self, mirrors: &Mirrors) -> Result<ClusterView> {
         let pinned = self
             .status
             .source
             .as_ref()
             .filter(|(address, _)| *address == self.link.settings.source);
-        self.source.ask(|client| {
+        self.source.request(|client| {
             let view = client.metadata(None)?;
-            let topics = topics_of(mirrors, &self.link.name);
-            identity::check(&view, topics, pinned.map(|(_, id)| &**id))?;
+            let topics = topics_of_link(mirrors, &self.link.name);
+            identity::check_cluster_id(&view, topics, pinned.map(|(_, id)| &**id))?;
             Ok(view)
         })
     }
 
-    fn note_stops(&mut self, mirrors: &Mirrors) {
-        for topic in topics_of(mirrors, &self.link.name) {
+    fn record_stop_reasons(&mut self, mirrors: &Mirrors) {
+        for topic in topics_of_link(mirrors, &self.link.name) {
             if let Some(status) = self
                 .status
                 .topics
                 .get_mut(&topic.name)
                 .filter(|_| topic.state.is_mirror() && !topic.state.is_unsettled())
             {
-                status.stop = has_stopped(topic).then(|| topic.reason.clone());
+                status.stop = has_stopped_on_error(topic).then(|| topic.reason.clone());
             }
         }
     }
 
     /// Notes the outcome of a step that follows rights or settings.
-    fn note_step(&mut self, kind: &'static str, outcome: Result<Vec<String>>) {
+    fn record_step_outcome(&mut self, kind: &'static str, outcome: Result<Vec<String>>) {
         let notes = outcome.unwrap_or_else(|error| {
             let note = format!("{kind} do not follow: {error}");
             if !matches!(error, MirrorError::Client(cause) if !cause.may_pass()) {
-                self.unfollowed = Some(note.clone());
+                self.promotion_blocker = Some(note.clone());
             }
             vec![note]
         });
-        self.note(kind, notes);
+        self.set_notes(kind, notes);
     }
 
-    fn follow(
+    fn follow_source(
         &mut self,
         mut view: ClusterView,
         mirrors: &Mirrors,
         is_paused: bool,
-    ) -> Result<Survey> {
+    ) -> Result<RoundSnapshot> {
         view.topics
             .sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let has_changed = self.follow_topics(&view, mirrors, is_paused)?;
@@ -300,106 +313,106 @@ impl Follower {
         }
         self.note_hidden_schemas(&view)?;
         let newer = has_changed
-            .then(|| latest(self.local.client()?, false))
+            .then(|| latest_mirrors(self.local.client()?, false))
             .transpose()?;
-        let mut topics = topics_of(newer.as_ref().unwrap_or(mirrors), &self.link.name);
+        let mut topics = topics_of_link(newer.as_ref().unwrap_or(mirrors), &self.link.name);
         topics.retain(|topic| topic.state.is_mirror());
-        let mut survey = Survey {
+        let mut snapshot = RoundSnapshot {
             view,
             topics: topics.into_iter().cloned().collect(),
             source_ends: Offsets::new(),
             local_ends: Offsets::new(),
         };
         let began_ms = now_ms();
-        self.measure(&mut survey)?;
-        self.clear_groups(&survey, began_ms);
-        self.note_empty_partitions(&survey)?;
+        self.measure_lag(&mut snapshot)?;
+        self.clear_group_risks(&snapshot, began_ms);
+        self.record_empty_partitions(&snapshot)?;
         if is_paused {
-            return Ok(survey);
+            return Ok(snapshot);
         }
         if has_changed
             || self
                 .settings_compared
                 .is_none_or(|at| at.elapsed() > SETTINGS_EVERY)
         {
-            self.follow_rules(&survey);
+            self.follow_configs_and_access(&snapshot);
         }
-        let visited = self.visit_groups(&survey);
+        let visited = self.read_next_groups(&snapshot);
         // After the visits, so that the cut names each group whose offsets a transaction has moved.
-        self.take_cut(&survey);
+        self.take_cut(&snapshot);
         let notes = visited
-            .and_then(|visited| self.commit_groups(&survey, visited))
+            .and_then(|visited| self.apply_group_updates(&snapshot, visited))
             .unwrap_or_else(|error| vec![format!("the offsets of groups do not follow: {error}")]);
-        self.note("groups", notes);
+        self.set_notes("groups", notes);
         self.notes.remove("earlier");
-        Ok(survey)
+        Ok(snapshot)
     }
 
     /// Follows settings, tenants, ACLs and deletions.
-    fn follow_rules(&mut self, survey: &Survey) {
-        self.unfollowed = None;
-        let outcome = self.follow_settings(survey);
-        self.note_step("settings", outcome);
-        self.follow_rights(&survey.view);
+    fn follow_configs_and_access(&mut self, snapshot: &RoundSnapshot) {
+        self.promotion_blocker = None;
+        let outcome = self.follow_settings(snapshot);
+        self.record_step_outcome("settings", outcome);
+        self.follow_tenants_and_acls(&snapshot.view);
         if let Ok(notes) = self.check_group_listing() {
-            self.note("hidden groups", notes);
+            self.set_notes("hidden groups", notes);
         }
         if self.link.settings.deletions {
-            let outcome = self.follow_deletions(survey);
-            self.note_step("deletions", outcome);
+            let outcome = self.follow_deletions(snapshot);
+            self.record_step_outcome("deletions", outcome);
         }
         self.settings_compared = Some(Instant::now());
     }
 
     /// Returns whether this cluster now has the ACLs that the link copies.
-    fn follow_rights(&mut self, view: &ClusterView) -> bool {
+    fn follow_tenants_and_acls(&mut self, view: &ClusterView) -> bool {
         if self.link.settings.tenants.is_empty() {
-            self.note_tenants();
+            self.note_uncopied_tenants();
         } else {
             // No refusal lets a promotion go on without them.
             let outcome = self
                 .follow_tenants(view)
                 .map_err(|error| MirrorError::Conflict(error.to_string()));
-            self.note_step("tenants", outcome);
+            self.record_step_outcome("tenants", outcome);
         }
         let outcome = self.follow_acls(view);
         let has_acls = match &outcome {
             Err(MirrorError::Client(error)) => error.code() == Some(ErrorCode::SecurityDisabled),
             other => other.is_ok(),
         };
-        self.note_step("ACLs", outcome);
+        self.record_step_outcome("ACLs", outcome);
         has_acls
     }
 
     /// Reads the ends of both sides, the source first, and works out the lag.
-    fn measure(&mut self, survey: &mut Survey) -> Result<()> {
-        let partitions = survey.partitions(&survey.topics);
+    fn measure_lag(&mut self, snapshot: &mut RoundSnapshot) -> Result<()> {
+        let partitions = snapshot.partitions(&snapshot.topics);
         let now_ms = now_ms();
-        let (source_ends, source_gaps) = self.source.ask(|client| {
-            let ends = schemas::covered_ends(client, &partitions);
-            identity::confirm(client, &survey.view).map(|()| ends)
+        let (source_ends, source_gaps) = self.source.request(|client| {
+            let ends = schemas::ends_with_schemas_last(client, &partitions);
+            identity::confirm_same_cluster(client, &snapshot.view).map(|()| ends)
         })?;
         let local = self.local.client()?;
-        let names: Vec<&str> = survey
+        let names: Vec<&str> = snapshot
             .topics
             .iter()
             .map(|topic| topic.name.as_str())
             .collect();
         local.metadata(Some(&names))?;
-        let (local_ends, local_gaps) = ends_now(local, &partitions).partial();
-        (survey.source_ends, survey.local_ends) = (source_ends, local_ends);
-        self.note("lag", lag_notes(&source_gaps, &local_gaps));
-        self.follow_fronts(survey)?;
-        let mut targets = std::mem::take(&mut self.targets);
-        for topic in &survey.topics {
-            let Some(source) = survey.source_of(topic) else {
+        let (local_ends, local_gaps) = available_high_watermarks(local, &partitions).partial();
+        (snapshot.source_ends, snapshot.local_ends) = (source_ends, local_ends);
+        self.set_notes("lag", lag_notes(&source_gaps, &local_gaps));
+        self.track_log_starts(snapshot)?;
+        let mut lag_targets = std::mem::take(&mut self.lag_targets);
+        for topic in &snapshot.topics {
+            let Some(source) = snapshot.source_topic(topic) else {
                 continue;
             };
             let status = self.status.topics.entry(topic.name.clone()).or_default();
             let epochs = source.partitions.values().map(|one| one.leader_epoch.0);
             status.source_epoch = epochs.max().unwrap_or(0);
             let known = |partition: TopicPartition| {
-                Some((partition.clone(), *survey.source_ends.get(&partition)?))
+                Some((partition.clone(), *snapshot.source_ends.get(&partition)?))
             };
             let ends: Offsets = partitions_of(source).filter_map(known).inserted();
             status
@@ -407,7 +420,7 @@ impl Follower {
                 .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));
             let lag = |(partition, end): (&TopicPartition, &Offset)| {
                 let own = if partition.index < topic.partition_count {
-                    survey.local_ends.get(partition)?.0
+                    snapshot.local_ends.get(partition)?.0
                 } else {
                     0
                 };
@@ -417,16 +430,16 @@ impl Follower {
             if status.reached_ms == 0 {
                 (status.reached_ms, status.is_first_copy) = (now_ms, true);
             }
-            let mut target = targets.remove(&topic.name);
-            if let Some((at_ms, _)) = target.take_if(|(_, ends)| survey.has_reached(ends)) {
+            let mut target = lag_targets.remove(&topic.name);
+            if let Some((at_ms, _)) = target.take_if(|(_, ends)| snapshot.has_reached(ends)) {
                 (status.reached_ms, status.is_first_copy) = (at_ms, false);
             }
             let is_whole =
                 ends.len() == source.partitions.len() && topic.state != MirrorState::Stopped;
-            if is_whole && survey.has_reached(&ends) {
+            if is_whole && snapshot.has_reached(&ends) {
                 (status.reached_ms, status.is_first_copy) = (now_ms, false);
             } else if let Some(target) = target.or(is_whole.then_some((now_ms, ends))) {
-                self.targets.insert(topic.name.clone(), target);
+                self.lag_targets.insert(topic.name.clone(), target);
             }
         }
         self.status
@@ -436,16 +449,16 @@ impl Follower {
     }
 
     /// Takes the link's job one step further.
-    fn work(&mut self, job: &Job, survey: &Result<Survey>) {
+    fn advance_job(&mut self, job: &Job, snapshot: &Result<RoundSnapshot>) {
         let known = self.status.job.take().filter(|known| known.id == job.id);
         let mut status = known.unwrap_or_else(|| {
             (self.promotion, self.verification) = (None, None);
-            JobStatus::begun(job)
+            JobStatus::started(job)
         });
         if status.state == JobState::Running {
             match job.kind {
-                JobKind::Promote => self.promote(job, survey, &mut status),
-                JobKind::Verify => self.verify(job, &mut status),
+                JobKind::Promote => self.advance_promotion(job, snapshot, &mut status),
+                JobKind::Verify => self.advance_verification(job, &mut status),
             }
             status.ended_ms = (status.state != JobState::Running).then(now_ms);
         }
@@ -453,7 +466,7 @@ impl Follower {
     }
 
     /// Removes a job whose result is stored.
-    fn close(&mut self, job: &Job) -> Result<()> {
+    fn remove_finished_job(&mut self, job: &Job) -> Result<()> {
         let Some(status) = self
             .status
             .job
@@ -463,15 +476,15 @@ impl Follower {
             return Ok(());
         };
         let client = self.local.client()?;
-        let mirrors = latest(client, false)?;
-        let has_mirrors = topics_of(&mirrors, &self.link.name)
+        let mirrors = latest_mirrors(client, false)?;
+        let has_mirrors = topics_of_link(&mirrors, &self.link.name)
             .iter()
             .any(|it| it.state.is_mirror());
         let ends_link = job.kind == JobKind::Promote && job.topics.is_none() && !has_mirrors;
         let ends_link = ends_link && status.state == JobState::Done;
-        edit(client, &self.link.name, |options, _| {
+        edit_link_options(client, &self.link.name, |options, _| {
             if options.job.take_if(|own| own == job).is_some() && ends_link {
-                options.ending = Some(Ending::Promoted);
+                options.ending = Some(LinkEnding::Promoted);
             }
             Ok(())
         })

@@ -10,29 +10,29 @@ use streambus_client::router::ClusterView;
 use crate::error::{MirrorError, Result};
 
 /// Fails unless the view is of the source of a link's mirrors. Without any, `pinned` counts.
-pub(crate) fn check<'a>(
+pub(crate) fn check_cluster_id<'a>(
     view: &ClusterView,
     topics: impl IntoIterator<Item = &'a MirroredTopic>,
-    mut pinned: Option<&'a str>,
+    mut expected_id: Option<&'a str>,
 ) -> Result<()> {
-    let found = view.cluster_id.as_deref().unwrap_or_default();
+    let actual_id = view.cluster_id.as_deref().unwrap_or_default();
     for topic in topics.into_iter().filter(|it| it.state.is_mirror()) {
         // Release 0.3 may have left a link with the topics of two clusters.
-        if topic.source.cluster == found {
+        if topic.source.cluster == actual_id {
             return Ok(());
         }
-        pinned = Some(&topic.source.cluster);
+        expected_id = Some(&topic.source.cluster);
     }
-    match pinned.filter(|id| !id.is_empty() && *id != found) {
+    match expected_id.filter(|id| !id.is_empty() && *id != actual_id) {
         None => Ok(()),
         Some(id) => Err(MirrorError::Conflict(format!(
-            "another cluster answers at the source's address: its id is {found}, and the link copies cluster {id}; nothing follows; if that one is lost, fail over; to copy the new one, delete the link and its topics, and create it again"
+            "another cluster answers at the source's address: its id is {actual_id}, and the link copies cluster {id}; nothing follows; if that one is lost, fail over; to copy the new one, delete the link and its topics, and create it again"
         ))),
     }
 }
 
 /// Fails if another cluster answers than in this view. A client connects again without a word, so
 /// call this after reading what leads to a deletion here.
-pub(crate) fn confirm(source: &mut Client, view: &ClusterView) -> Result<()> {
-    check(&source.metadata(Some(&[]))?, [], view.cluster_id.as_deref())
+pub(crate) fn confirm_same_cluster(source: &mut Client, view: &ClusterView) -> Result<()> {
+    check_cluster_id(&source.metadata(Some(&[]))?, [], view.cluster_id.as_deref())
 }

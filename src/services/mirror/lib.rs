@@ -47,7 +47,7 @@ mod status;
 mod tail_file;
 mod torn;
 
-pub use assessment::{Assessment, CopiedQuotas, opens_the_uncovered, quotas_to_copy};
+pub use assessment::{Assessment, CopiedQuotas, allows_everyone_without_acls, quotas_to_copy};
 pub use error::MirrorError;
 pub use failback::{
     Tail,
@@ -57,8 +57,8 @@ pub use failover::{
     AbortedTransaction, Failover, PartitionSwitch, SwitchReport, VoidQueries, promotion,
 };
 pub use operations::{
-    JobRequest, LinkPreview, LinkSpec, begin, check_new, check_source, delete, job_status, pause,
-    preview, put, resume, settings_of, unfreeze,
+    JobRequest, LinkPreview, LinkSpec, begin_job, check_new, check_source, delete, job_status,
+    pause, preview, put, resume, settings_of, unfreeze,
 };
 pub use options::JobKind;
 pub use origin::schema_origin;

@@ -22,13 +22,13 @@ use crate::report::LAG_MS_MIN;
 use crate::requests::now_ms;
 use crate::schema_guard::SchemaGuard;
 use crate::secret::LinkSecret;
-use crate::settings::{LinkSettings, Selection};
+use crate::settings::{LinkSelection, LinkSettings};
 use crate::source::client_config;
 
 /// A failure that repeats for this long is reported. An election takes less.
-const TROUBLE_AFTER: Duration = Duration::from_secs(3);
+const FAILURE_REPORTED_AFTER: Duration = Duration::from_secs(3);
 /// A failure that does not repeat within this time is over.
-const TROUBLE_GAP: Duration = Duration::from_secs(8);
+const FAILURE_GAP_MAX: Duration = Duration::from_secs(8);
 
 /// Starts a thread that nobody waits for. It may be stuck in a request to a silent source. After a
 /// panic on it, all links of this node start again.
@@ -40,14 +40,14 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<
 }
 
 /// A client of this node, with the rights of a service. It connects when it is needed.
-pub(crate) struct Local {
+pub(crate) struct LocalClient {
     entry: Arc<dyn Entry>,
     client: Option<Client>,
 }
 
-impl Local {
-    pub(crate) fn new(entry: &Arc<dyn Entry>) -> Local {
-        Local {
+impl LocalClient {
+    pub(crate) fn new(entry: &Arc<dyn Entry>) -> LocalClient {
+        LocalClient {
             entry: Arc::clone(entry),
             client: None,
         }
@@ -68,7 +68,7 @@ impl Local {
 pub(crate) struct ActiveLink {
     pub(crate) name: String,
     pub(crate) settings: LinkSettings,
-    pub(crate) selection: Selection,
+    pub(crate) selection: LinkSelection,
     pub(crate) security: Security,
     pub(crate) created_ms: i64,
     /// Each of its topics followed the source at this time or later.
@@ -86,11 +86,11 @@ pub(crate) struct ActiveLink {
     /// The link's topics, as the node last knew them.
     topics: Mutex<Arc<Vec<MirroredTopic>>>,
     is_paused: AtomicBool,
-    is_over: AtomicBool,
+    is_shut_down: AtomicBool,
     /// The time of the cut to which a failover would go back, if this node follows the link.
-    rewound_ms: Mutex<Option<i64>>,
+    rewind_time_ms: Mutex<Option<i64>>,
     /// When the failures began, and the last of them.
-    trouble: Mutex<Option<(Instant, Instant, String)>>,
+    failures: Mutex<Option<(Instant, Instant, String)>>,
 }
 
 impl ActiveLink {
@@ -104,7 +104,7 @@ impl ActiveLink {
             None => Security::default(),
             Some(bytes) => match serde_json::from_slice::<LinkSecret>(bytes) {
                 Ok(secret) if secret.source == options.settings.source => {
-                    secret.security.for_client()?
+                    secret.security.client_security()?
                 }
                 _ => {
                     let message = "its secret is for another source; give it again with `streambus mirror update`";
@@ -132,14 +132,14 @@ impl ActiveLink {
             secret,
             topics: Mutex::default(),
             is_paused: AtomicBool::new(options.is_paused),
-            is_over: AtomicBool::new(false),
-            rewound_ms: Mutex::default(),
-            trouble: Mutex::default(),
+            is_shut_down: AtomicBool::new(false),
+            rewind_time_ms: Mutex::default(),
+            failures: Mutex::default(),
         })
     }
 
     /// Whether it still stands for this link.
-    pub(crate) fn is(&self, link: &MirrorLink, options: &LinkOptions) -> bool {
+    pub(crate) fn is_up_to_date(&self, link: &MirrorLink, options: &LinkOptions) -> bool {
         let secret = link.secret.as_ref().map(|secret| &secret.0);
         (&self.settings, self.created_ms) == (&options.settings, options.created_ms)
             && self.secret.as_ref() == secret
@@ -151,7 +151,7 @@ impl ActiveLink {
     pub(crate) fn update(&self, is_paused: bool, topics: Vec<MirroredTopic>) {
         self.is_paused.store(is_paused, Ordering::Relaxed);
         *lock(&self.topics) = Arc::new(topics);
-        self.wake();
+        self.wake_dispatcher();
     }
 
     pub(crate) fn topics(&self) -> Arc<Vec<MirroredTopic>> {
@@ -167,56 +167,60 @@ impl ActiveLink {
         self.is_paused.load(Ordering::Relaxed)
     }
 
-    pub(crate) fn is_over(&self) -> bool {
-        self.is_over.load(Ordering::Relaxed)
+    pub(crate) fn is_shut_down(&self) -> bool {
+        self.is_shut_down.load(Ordering::Relaxed)
     }
 
     /// Tells its threads to end.
-    pub(crate) fn end(&self) {
-        self.is_over.store(true, Ordering::Relaxed);
+    pub(crate) fn shut_down(&self) {
+        self.is_shut_down.store(true, Ordering::Relaxed);
         self.metrics.set(0, 0, 0);
-        self.wake();
+        self.wake_dispatcher();
     }
 
     /// Tells the dispatcher that a partition needs it.
-    pub(crate) fn wake(&self) {
+    pub(crate) fn wake_dispatcher(&self) {
         if let Some(thread) = self.dispatcher.get() {
             thread.unpark();
         }
     }
 
     /// Records a failure that another attempt may not have. It is logged once if it goes on.
-    pub(crate) fn failed(&self, error: &MirrorError) {
+    pub(crate) fn record_failure(&self, error: &MirrorError) {
         let now = Instant::now();
-        let mut trouble = lock(&self.trouble);
-        let going_on = trouble
+        let mut failures = lock(&self.failures);
+        let going_on = failures
             .take()
-            .filter(|(_, last, _)| now - *last < TROUBLE_GAP);
+            .filter(|(_, last, _)| now - *last < FAILURE_GAP_MAX);
         let (first, last) = going_on.map_or((now, now), |(first, last, _)| (first, last));
-        if last - first < TROUBLE_AFTER && now - first >= TROUBLE_AFTER && !self.is_over() {
+        if last - first < FAILURE_REPORTED_AFTER
+            && now - first >= FAILURE_REPORTED_AFTER
+            && !self.is_shut_down()
+        {
             tracing::warn!(link = self.name, %error, "a mirror does not advance");
         }
-        *trouble = Some((first, now, error.to_string()));
+        *failures = Some((first, now, error.to_string()));
     }
 
     /// The failure that keeps repeating, if there is one.
-    pub(crate) fn trouble(&self) -> Option<String> {
-        let (first, last, message) = lock(&self.trouble).clone()?;
-        (last - first >= TROUBLE_AFTER && last.elapsed() < TROUBLE_AFTER).then_some(message)
+    pub(crate) fn persistent_failure(&self) -> Option<String> {
+        let (first, last, message) = lock(&self.failures).clone()?;
+        (last - first >= FAILURE_REPORTED_AFTER && last.elapsed() < FAILURE_REPORTED_AFTER)
+            .then_some(message)
     }
 
-    pub(crate) fn set_rewound_ms(&self, at_ms: Option<i64>) {
-        *lock(&self.rewound_ms) = at_ms;
+    pub(crate) fn set_rewind_time_ms(&self, at_ms: Option<i64>) {
+        *lock(&self.rewind_time_ms) = at_ms;
     }
 
-    pub(crate) fn set_metrics(&self) {
+    pub(crate) fn update_metrics(&self) {
         let now_ms = now_ms();
         let mut records = 0;
-        let cut_age_ms = lock(&self.rewound_ms).map(|at_ms| now_ms - at_ms);
+        let cut_age_ms = lock(&self.rewind_time_ms).map(|at_ms| now_ms - at_ms);
         let mut lag_ms = cut_age_ms.filter(|ms| *ms >= LAG_MS_MIN).unwrap_or(0);
         for slot in lock(&self.slots).values() {
             let state = slot.state();
-            if state.is_surplus {
+            if state.is_missing_at_source {
                 continue;
             }
             records += state.pull.lag_records().unwrap_or(0);

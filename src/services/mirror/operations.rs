@@ -7,12 +7,15 @@ use streambus_client::blocking::Client;
 use streambus_client::mirror::{MirrorChange, MirrorState, MirroredTopic, Mirrors};
 use streambus_proto::error_code::ErrorCode;
 
-use crate::assessment::{Assessment, assess, exposure};
+use crate::assessment::{Assessment, assess, exposure_warning};
 use crate::error::{MirrorError, Result};
-use crate::follow::{hidden_schemas, plan};
-use crate::options::{Ending, Job, JobKind, LinkOptions, edit, find, latest, retrying, topics_of};
+use crate::follow::{hidden_schemas_note, plan_new_topics};
+use crate::options::{
+    Job, JobKind, LinkEnding, LinkOptions, edit_link_options, find_link, latest_mirrors,
+    retry_on_conflict, topics_of_link,
+};
 use crate::pattern::Pattern;
-use crate::requests::{across_tenants, now_ms, require_version};
+use crate::requests::{all_tenants_client, now_ms, require_version};
 use crate::schema_guard::check_subjects;
 use crate::secret::{LinkSecret, SourceSecurity};
 use crate::settings::{LinkSettings, check_name, tenant_of};
@@ -42,7 +45,7 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     let secret = spec
         .security
         .as_ref()
-        .map(|it| secret_of(&spec.settings, it))
+        .map(|it| encode_secret(&spec.settings, it))
         .transpose()?;
     if spec.settings.deletions || !spec.settings.tenants.is_empty() {
         require_version(client, 3, "a link with tenants or deletions")?;
@@ -57,15 +60,15 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     if spec.settings.all_acls {
         require_version(client, 4, "a link with all ACLs")?;
     }
-    if spec.settings.context().is_some() {
+    if spec.settings.schema_context_override().is_some() {
         require_version(client, 6, "a link with a context for schemas")?;
     }
-    let client = &mut across_tenants(client)?;
-    retrying(|| {
-        let mirrors = latest(client, false)?;
-        let link = find(&mirrors, name).ok();
-        let before = link.map(LinkOptions::of).transpose()?;
-        let mut topics = topics_of(&mirrors, name);
+    let client = &mut all_tenants_client(client)?;
+    retry_on_conflict(|| {
+        let mirrors = latest_mirrors(client, false)?;
+        let link = find_link(&mirrors, name).ok();
+        let before = link.map(LinkOptions::from_link).transpose()?;
+        let mut topics = topics_of_link(&mirrors, name);
         topics.retain(|topic| topic.state.is_mirror());
         if let Some(topic) = topics
             .iter()
@@ -106,8 +109,8 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     }
 }
 
-fn secret_of(settings: &LinkSettings, security: &SourceSecurity) -> Result<Vec<u8>> {
-    security.for_client()?;
+fn encode_secret(settings: &LinkSettings, security: &SourceSecurity) -> Result<Vec<u8>> {
+    security.client_security()?;
     if security.summary().is_none() {
         return Ok(Vec::new());
     }
@@ -131,10 +134,10 @@ fn alter_topics(
     change: &MirrorChange,
     dry_run: bool,
 ) -> Result<Vec<String>> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = latest(client, false)?;
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = latest_mirrors(client, false)?;
     let mut changed = Vec::new();
-    for topic in topics_of(&mirrors, name)
+    for topic in topics_of_link(&mirrors, name)
         .into_iter()
         .filter(|it| states.contains(&it.state))
     {
@@ -145,7 +148,7 @@ fn alter_topics(
 }
 
 fn set_paused(client: &mut Client, name: &str, is_paused: bool) -> Result<()> {
-    let has_ended = edit(client, name, |options, _| {
+    let has_ended = edit_link_options(client, name, |options, _| {
         options.is_paused = is_paused;
         Ok(options.ending.is_some())
     })?;
@@ -161,8 +164,8 @@ fn set_paused(client: &mut Client, name: &str, is_paused: bool) -> Result<()> {
 }
 
 /// The options of a link that has not ended.
-fn running(mirrors: &Mirrors, name: &str) -> Result<LinkOptions> {
-    let options = LinkOptions::of(find(mirrors, name)?)?;
+fn running_link_options(mirrors: &Mirrors, name: &str) -> Result<LinkOptions> {
+    let options = LinkOptions::from_link(find_link(mirrors, name)?)?;
     if options.ending.is_some() {
         return Err(MirrorError::Conflict(format!(
             "link {name} has ended, and its topics have switched; `streambus mirror failback` on the other cluster turns the direction round"
@@ -176,7 +179,7 @@ fn running(mirrors: &Mirrors, name: &str) -> Result<LinkOptions> {
 /// # Errors
 /// If there is no such link, or it has ended.
 pub fn pause(client: &mut Client, name: &str, dry_run: bool) -> Result<()> {
-    running(&latest(client, false)?, name)?;
+    running_link_options(&latest_mirrors(client, false)?, name)?;
     if dry_run {
         return Ok(());
     }
@@ -188,7 +191,7 @@ pub fn pause(client: &mut Client, name: &str, dry_run: bool) -> Result<()> {
 /// # Errors
 /// If there is no such link, or it has ended.
 pub fn resume(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<String>> {
-    running(&latest(client, false)?, name)?;
+    running_link_options(&latest_mirrors(client, false)?, name)?;
     if !dry_run {
         set_paused(client, name, false)?;
     }
@@ -205,9 +208,9 @@ pub fn resume(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<Stri
 /// # Errors
 /// If there is no such link, or it is being promoted.
 pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<String>> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = latest(client, false)?;
-    let job = LinkOptions::of(find(&mirrors, name)?)
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = latest_mirrors(client, false)?;
+    let job = LinkOptions::from_link(find_link(&mirrors, name)?)
         .ok()
         .and_then(|options| options.job);
     if job.is_some_and(|job| job.kind == JobKind::Promote) {
@@ -221,22 +224,22 @@ pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<Stri
             other => other?,
         }
     }
-    let left = topics_of(&mirrors, name)
+    let left = topics_of_link(&mirrors, name)
         .into_iter()
         .filter(|topic| topic.state.is_mirror());
     Ok(left.map(|topic| topic.name.clone()).collect())
 }
 
 /// The topics of a link that a pattern names. A pattern that names none is a mistake.
-pub(crate) fn chosen<'m>(
+pub(crate) fn matching_topics<'m>(
     mirrors: &'m Mirrors,
     name: &str,
     topics: Option<&str>,
 ) -> Result<Vec<&'m MirroredTopic>> {
-    let pattern = Pattern::or_all(topics)?;
-    let mut found = topics_of(mirrors, name);
+    let pattern = Pattern::topics_or_all(topics)?;
+    let mut found = topics_of_link(mirrors, name);
     if found.is_empty() {
-        find(mirrors, name)?;
+        find_link(mirrors, name)?;
     }
     found.retain(|topic| pattern.matches(&topic.name));
     match topics {
@@ -262,32 +265,32 @@ pub struct JobRequest<'r> {
 ///
 /// # Errors
 /// If the state of the link forbids the job.
-pub fn begin(
+pub fn begin_job(
     client: &mut Client,
     name: &str,
     request: &JobRequest<'_>,
     dry_run: bool,
 ) -> Result<Option<i64>> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = latest(client, false)?;
-    let topics = chosen(&mirrors, name, request.topics)?;
-    if status::is_hidden(client) {
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = latest_mirrors(client, false)?;
+    let topics = matching_topics(&mirrors, name, request.topics)?;
+    if status::is_read_denied(client) {
         return Err(MirrorError::Conflict(format!(
             "the user may not read {}, which gets the result of the job, so nothing has begun; allow read on it",
             status::STATUS_TOPIC
         )));
     }
     let is_promotion = request.kind == JobKind::Promote;
-    let ending = LinkOptions::of(find(&mirrors, name)?)?.ending;
-    if is_promotion && ending == Some(Ending::Promoted) {
+    let ending = LinkOptions::from_link(find_link(&mirrors, name)?)?.ending;
+    if is_promotion && ending == Some(LinkEnding::Promoted) {
         return Ok(None);
     }
     if is_promotion {
-        check_promotion(name, &running(&mirrors, name)?, &topics)?;
+        check_promotion(name, &running_link_options(&mirrors, name)?, &topics)?;
     } else if ending.is_some() {
         require_version(client, 3, "a comparison after a switch")?;
     }
-    edit(client, name, |options, revision| {
+    edit_link_options(client, name, |options, revision| {
         let topics = request.topics.map(str::to_owned);
         match &options.job {
             Some(job) if (job.kind, &job.topics) == (request.kind, &topics) => {
@@ -339,7 +342,7 @@ fn check_promotion(name: &str, options: &LinkOptions, topics: &[&MirroredTopic])
 /// # Errors
 /// If there is no such link.
 pub fn settings_of(client: &mut Client, name: &str) -> Result<LinkSettings> {
-    Ok(LinkOptions::of(find(&latest(client, false)?, name)?)?.settings)
+    Ok(LinkOptions::from_link(find_link(&latest_mirrors(client, false)?, name)?)?.settings)
 }
 
 /// Checks that creating a link replaces no other one.
@@ -347,9 +350,9 @@ pub fn settings_of(client: &mut Client, name: &str) -> Result<LinkSettings> {
 /// # Errors
 /// If the link exists, and has ended or has other settings.
 pub fn check_new(client: &mut Client, name: &str, settings: &LinkSettings) -> Result<()> {
-    let mirrors = latest(client, false)?;
-    if let Ok(link) = find(&mirrors, name) {
-        let options = LinkOptions::of(link)?;
+    let mirrors = latest_mirrors(client, false)?;
+    if let Ok(link) = find_link(&mirrors, name) {
+        let options = LinkOptions::from_link(link)?;
         let remedy = match options.ending {
             Some(_) => Some("has ended; delete it first, or choose another name"),
             None => (options.settings != *settings)
@@ -387,21 +390,21 @@ pub fn preview(
     security: &SourceSecurity,
     assesses: bool,
 ) -> Result<LinkPreview> {
-    let client = &mut across_tenants(client)?;
+    let client = &mut all_tenants_client(client)?;
     let selection = settings.selection()?;
-    let mirrors = latest(client, false)?;
-    let mut source = crate::source::connect(settings, &security.for_client()?)?;
+    let mirrors = latest_mirrors(client, false)?;
+    let mut source = crate::source::connect(settings, &security.client_security()?)?;
     let view = source.metadata(None)?;
-    identity::check(&view, topics_of(&mirrors, name), None)?;
-    let found = plan((client, &mirrors), (&mut source, &view), (name, &selection))?;
+    identity::check_cluster_id(&view, topics_of_link(&mirrors, name), None)?;
+    let found = plan_new_topics((client, &mirrors), (&mut source, &view), (name, &selection))?;
     let cluster = view.cluster_id.as_deref();
     check_subjects(client, (&mut source, cluster), settings, &found.new)?;
-    let hidden = Vec::from_iter(hidden_schemas(&mut source, &view, settings)?);
+    let hidden = Vec::from_iter(hidden_schemas_note(&mut source, &view, settings)?);
     Ok(LinkPreview {
-        exposure: exposure(client, &mut source, settings, &found.new)?,
+        exposure: exposure_warning(client, &mut source, settings, &found.new)?,
         assessment: assesses.then(|| assess((client, &mut source), settings, &found.new)),
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
-        notes: [found.notes, hidden, settings.unlisted_topics(&view)].concat(),
+        notes: [found.notes, hidden, settings.unlisted_topic_notes(&view)].concat(),
     })
 }
 
@@ -412,9 +415,9 @@ pub fn preview(
 /// If [`put`] would fail, or the source does not answer, refuses the login, or is this cluster.
 pub fn check_source(client: &mut Client, name: &str, spec: &LinkSpec) -> Result<()> {
     put(client, name, spec, true)?;
-    let mirrors = latest(client, false)?;
-    let link = find(&mirrors, name).ok();
-    if let Some(before) = link.map(LinkOptions::of).transpose()? {
+    let mirrors = latest_mirrors(client, false)?;
+    let link = find_link(&mirrors, name).ok();
+    if let Some(before) = link.map(LinkOptions::from_link).transpose()? {
         let keeps_source = before.settings.source == spec.settings.source;
         if before.ending.is_some() || (keeps_source && spec.security.is_none()) {
             return Ok(());
@@ -433,8 +436,8 @@ pub fn job_status(
     name: &str,
     id: i64,
 ) -> Result<(Option<JobStatus>, bool, i64)> {
-    let options = LinkOptions::of(find(&latest(client, false)?, name)?)?;
-    let status = status::of_link(client, name, options.created_ms)?.unwrap_or_default();
+    let options = LinkOptions::from_link(find_link(&latest_mirrors(client, false)?, name)?)?;
+    let status = status::read_link_status(client, name, options.created_ms)?.unwrap_or_default();
     let is_open = options.job.is_some_and(|job| job.id == id);
     Ok((
         status.job.filter(|job| job.id == id),
@@ -455,8 +458,8 @@ pub fn unfreeze(
     mut each: impl FnMut(&str),
 ) -> Result<()> {
     let pattern = Pattern::new("topics", topics)?;
-    let client = &mut across_tenants(client)?;
-    for topic in latest(client, false)?.topics {
+    let client = &mut all_tenants_client(client)?;
+    for topic in latest_mirrors(client, false)?.topics {
         if topic.state == MirrorState::ReadOnly && pattern.matches(&topic.name) {
             client.alter_mirror(&topic.name, &MirrorChange::Unfreeze, dry_run)?;
             each(&topic.name);

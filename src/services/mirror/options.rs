@@ -31,7 +31,7 @@ pub(crate) struct LinkOptions {
     pub(crate) created_ms: i64,
     pub(crate) is_paused: bool,
     /// Once set, the link copies nothing, and all its topics are to be switched.
-    pub(crate) ending: Option<Ending>,
+    pub(crate) ending: Option<LinkEnding>,
     pub(crate) job: Option<Job>,
     /// Whether it has topics of a deleted link, which stopped following before `created_ms`.
     #[serde(skip)]
@@ -41,7 +41,7 @@ pub(crate) struct LinkOptions {
 /// How a link came to its end.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub(crate) enum Ending {
+pub(crate) enum LinkEnding {
     Promoted,
     FailedOver,
 }
@@ -79,7 +79,7 @@ impl JobKind {
 }
 
 impl LinkOptions {
-    pub(crate) fn of(link: &MirrorLink) -> Result<LinkOptions> {
+    pub(crate) fn from_link(link: &MirrorLink) -> Result<LinkOptions> {
         let text = link.options.get(KEY).map_or("", String::as_str);
         let read = serde_json::from_str(text).map(|mut options: LinkOptions| {
             options.settings.tenants = link.options.get(TENANTS_KEY).cloned().unwrap_or_default();
@@ -96,28 +96,28 @@ impl LinkOptions {
         })
     }
 
-    fn store(&self, map: &mut BTreeMap<String, String>) {
-        let mut rest = self.clone();
+    fn encode_into(&self, entries: &mut BTreeMap<String, String>) {
+        let mut stripped = self.clone();
         let flag = |is_on: bool| is_on.then(|| "true".to_owned());
         for (key, value) in [
             (
                 TENANTS_KEY,
-                Some(std::mem::take(&mut rest.settings.tenants)).filter(|it| !it.is_empty()),
+                Some(std::mem::take(&mut stripped.settings.tenants)).filter(|it| !it.is_empty()),
             ),
             (
                 DELETIONS_KEY,
-                flag(std::mem::take(&mut rest.settings.deletions)),
+                flag(std::mem::take(&mut stripped.settings.deletions)),
             ),
             (
                 ALL_ACLS_KEY,
-                flag(std::mem::take(&mut rest.settings.all_acls)),
+                flag(std::mem::take(&mut stripped.settings.all_acls)),
             ),
             (INHERITS_KEY, flag(self.inherits_topics)),
         ] {
-            map.remove(key);
-            map.extend(value.map(|value| (key.to_owned(), value)));
+            entries.remove(key);
+            entries.extend(value.map(|value| (key.to_owned(), value)));
         }
-        map.insert(KEY.to_owned(), serde_json::json!(rest).to_string());
+        entries.insert(KEY.to_owned(), serde_json::json!(stripped).to_string());
     }
 
     /// Writes the link, if it is still `before`.
@@ -127,15 +127,15 @@ impl LinkOptions {
         (name, before): (&str, Option<&MirrorLink>),
         secret: Option<&[u8]>,
     ) -> Result<()> {
-        let mut map = before.map_or_else(BTreeMap::new, |link| link.options.clone());
-        self.store(&mut map);
+        let mut entries = before.map_or_else(BTreeMap::new, |link| link.options.clone());
+        self.encode_into(&mut entries);
         let revision = before.map_or(0, |link| link.revision);
-        Ok(client.put_mirror_link(name, &map, secret, Some(revision))?)
+        Ok(client.put_mirror_link(name, &entries, secret, Some(revision))?)
     }
 }
 
 /// The links and their topics, with every change so far.
-pub(crate) fn latest(client: &mut Client, with_forks: bool) -> Result<Mirrors> {
+pub(crate) fn latest_mirrors(client: &mut Client, with_forks: bool) -> Result<Mirrors> {
     let query = MirrorQuery {
         with_forks,
         catches_up: true,
@@ -144,7 +144,7 @@ pub(crate) fn latest(client: &mut Client, with_forks: bool) -> Result<Mirrors> {
     Ok(client.describe_mirrors(&query)?)
 }
 
-pub(crate) fn find<'m>(mirrors: &'m Mirrors, name: &str) -> Result<&'m MirrorLink> {
+pub(crate) fn find_link<'m>(mirrors: &'m Mirrors, name: &str) -> Result<&'m MirrorLink> {
     let found = mirrors.links.iter().find(|link| link.name == name);
     found.ok_or_else(|| match check_name(name) {
         Err(wrong) => wrong,
@@ -155,7 +155,7 @@ pub(crate) fn find<'m>(mirrors: &'m Mirrors, name: &str) -> Result<&'m MirrorLin
 }
 
 /// The topics that came through a link, also those that have switched.
-pub(crate) fn topics_of<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m MirroredTopic> {
+pub(crate) fn topics_of_link<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m MirroredTopic> {
     let mut topics: Vec<_> = mirrors.topics.iter().collect();
     topics.retain(|topic| topic.source.link == name);
     topics.sort_unstable_by_key(|topic| &topic.name);
@@ -163,7 +163,7 @@ pub(crate) fn topics_of<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m Mirrore
 }
 
 /// Repeats a change that reads and writes a link, until nobody else came in between.
-pub(crate) fn retrying<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
+pub(crate) fn retry_on_conflict<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     for _ in 1..ATTEMPTS_MAX {
         match attempt() {
             Err(error) if error.code() == Some(ErrorCode::InvalidUpdateVersion) => {}
@@ -174,15 +174,15 @@ pub(crate) fn retrying<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
 }
 
 /// Changes the options of a link. `change` also gets the link's revision.
-pub(crate) fn edit<T>(
+pub(crate) fn edit_link_options<T>(
     client: &mut Client,
     name: &str,
     mut change: impl FnMut(&mut LinkOptions, i64) -> Result<T>,
 ) -> Result<T> {
-    retrying(|| {
-        let mirrors = latest(client, false)?;
-        let link = find(&mirrors, name)?;
-        let before = LinkOptions::of(link)?;
+    retry_on_conflict(|| {
+        let mirrors = latest_mirrors(client, false)?;
+        let link = find_link(&mirrors, name)?;
+        let before = LinkOptions::from_link(link)?;
         let mut after = before.clone();
         let outcome = change(&mut after, link.revision)?;
         if after != before {
@@ -206,24 +206,24 @@ mod tests {
         let options: LinkOptions = serde_json::from_str(golden).unwrap();
         assert_eq!(serde_json::to_string(&options).unwrap(), golden);
         let mut later = options.clone();
-        let mut map = BTreeMap::new();
+        let mut entries = BTreeMap::new();
         (
             later.settings.tenants,
             later.settings.deletions,
             later.inherits_topics,
         ) = ("a".to_owned(), true, true);
-        later.store(&mut map);
+        later.encode_into(&mut entries);
         assert_eq!(
-            map.remove(KEY),
+            entries.remove(KEY),
             Some(serde_json::json!(options).to_string())
         );
         assert_eq!(
-            serde_json::json!(map).to_string(),
+            serde_json::json!(entries).to_string(),
             r#"{"deletions":"true","inherits":"true","tenants":"a"}"#
         );
         later.settings.all_acls = true;
-        later.store(&mut map);
-        assert_eq!(map[KEY], serde_json::json!(options).to_string());
-        assert_eq!(map["all_acls"], "true");
+        later.encode_into(&mut entries);
+        assert_eq!(entries[KEY], serde_json::json!(options).to_string());
+        assert_eq!(entries["all_acls"], "true");
     }
 }

@@ -10,13 +10,13 @@ use streambus_proto::ids::Offset;
 use streambus_proto::in_process::{Caller, Entry};
 use streambus_runtime::{ForeignCopies, OriginAnswer, SchemaOrigin, lock};
 
-use crate::options::{LinkOptions, find};
-use crate::requests::full_name;
+use crate::options::{LinkOptions, find_link};
+use crate::requests::qualified_name;
 use crate::settings::{SCHEMAS_TOPIC, tenant_of};
 use crate::source::client_config;
 use crate::status::{LinkStatus, STATUS_TOPIC};
 
-struct Origin {
+struct MirrorSchemaOrigin {
     transport: InProcess,
     /// Kept between questions, because the registry asks at each change.
     idle: Mutex<Option<AsyncClient>>,
@@ -25,13 +25,13 @@ struct Origin {
 /// For the service of this name, on whose thread the answers are found. The node need not serve
 /// yet.
 pub fn schema_origin(entry: Arc<dyn Entry>, service: &'static str) -> Arc<dyn SchemaOrigin> {
-    Arc::new(Origin {
+    Arc::new(MirrorSchemaOrigin {
         transport: InProcess::new(entry, Caller::service(service, None)),
         idle: Mutex::default(),
     })
 }
 
-impl Origin {
+impl MirrorSchemaOrigin {
     async fn client(&self) -> Result<AsyncClient, ClientError> {
         if let Some(client) = lock(&self.idle).take() {
             return Ok(client);
@@ -41,11 +41,11 @@ impl Origin {
     }
 }
 
-impl SchemaOrigin for Origin {
+impl SchemaOrigin for MirrorSchemaOrigin {
     fn copies<'a>(&'a self, topic: &'a str) -> OriginAnswer<'a, ForeignCopies> {
         Box::pin(async move {
             let mut client = self.client().await?;
-            let answer = copies(&mut client, topic).await?;
+            let answer = foreign_copies(&mut client, topic).await?;
             *lock(&self.idle) = Some(client);
             Ok(answer)
         })
@@ -58,7 +58,7 @@ impl SchemaOrigin for Origin {
     ) -> OriginAnswer<'a, Option<String>> {
         Box::pin(async move {
             let mut client = self.client().await?;
-            let answer = delay(&mut client, partition, offset).await?;
+            let answer = schema_delay_reason(&mut client, partition, offset).await?;
             *lock(&self.idle) = Some(client);
             Ok(answer)
         })
@@ -66,7 +66,7 @@ impl SchemaOrigin for Origin {
 }
 
 /// As the node knows them, so that no answer needs a controller.
-async fn known(
+async fn local_mirrors(
     client: &mut AsyncClient,
     topics: Option<&[&str]>,
     with_forks: bool,
@@ -83,7 +83,7 @@ async fn known(
 }
 
 fn options_of(mirrors: &Mirrors, topic: &MirroredTopic) -> Option<LinkOptions> {
-    LinkOptions::of(find(mirrors, &topic.source.link).ok()?).ok()
+    LinkOptions::from_link(find_link(mirrors, &topic.source.link).ok()?).ok()
 }
 
 /// The status of a topic's link. It is empty if it cannot be read, and so proves nothing.
@@ -93,16 +93,23 @@ async fn status_of(client: &mut AsyncClient, topic: &MirroredTopic) -> LinkStatu
     serde_json::from_slice(&value.unwrap_or_default()).unwrap_or_default()
 }
 
-async fn copies(client: &mut AsyncClient, name: &str) -> Result<ForeignCopies, ClientError> {
+async fn foreign_copies(
+    client: &mut AsyncClient,
+    name: &str,
+) -> Result<ForeignCopies, ClientError> {
     let Mirrors {
         links, mut topics, ..
-    } = known(client, None, false).await?;
+    } = local_mirrors(client, None, false).await?;
     topics.retain(|it| tenant_of(&it.name) == tenant_of(name) && !it.source.cluster.is_empty());
     let mut copies = ForeignCopies::default();
     if topics.is_empty() || Box::pin(client.cluster_version()).await? < Some(3) {
         return Ok(copies);
     }
-    if let Some(own) = known(client, Some(&[name]), true).await?.topics.pop() {
+    if let Some(own) = local_mirrors(client, Some(&[name]), true)
+        .await?
+        .topics
+        .pop()
+    {
         // This node may hear of a switch later than the partition's leader.
         let coming = own.state.is_mirror().then_some(Offset(i64::MAX));
         copies.fork = coming.or(own.forks.first().map(|fork| fork.offset));
@@ -110,7 +117,7 @@ async fn copies(client: &mut AsyncClient, name: &str) -> Result<ForeignCopies, C
     // Whoever turns a link's schemas off keeps this registry as it is, until the topics switch.
     for link in links
         .iter()
-        .filter(|it| LinkOptions::of(it).is_ok_and(|it| !it.settings.schemas))
+        .filter(|it| LinkOptions::from_link(it).is_ok_and(|it| !it.settings.schemas))
     {
         topics.retain(|it| !it.state.is_mirror() || it.source.link != link.name);
     }
@@ -123,13 +130,13 @@ async fn copies(client: &mut AsyncClient, name: &str) -> Result<ForeignCopies, C
     Ok(copies)
 }
 
-async fn delay(
+async fn schema_delay_reason(
     client: &mut AsyncClient,
     partition: &TopicPartition,
     offset: Offset,
 ) -> Result<Option<String>, ClientError> {
-    let name = full_name(tenant_of(&partition.topic), SCHEMAS_TOPIC);
-    let mirrors = known(client, Some(&[&partition.topic, &name]), false).await?;
+    let name = qualified_name(tenant_of(&partition.topic), SCHEMAS_TOPIC);
+    let mirrors = local_mirrors(client, Some(&[&partition.topic, &name]), false).await?;
     let named = |name: &str| mirrors.topics.iter().find(|it| it.name == name);
     let Some(topic) = named(&partition.topic) else {
         return Ok(None);

@@ -38,14 +38,14 @@ impl Pattern {
                 ))
             })
         };
-        let alternatives = parts(text).join("|");
+        let alternatives = split_expressions(text).join("|");
         // Alone first, because `a)|(b` would escape the anchors.
         compile(&alternatives)?;
         Ok(Pattern(Some(compile(&format!("^(?:{alternatives})$"))?)))
     }
 
     /// The topics that a command names, or all.
-    pub(crate) fn or_all(text: Option<&str>) -> Result<Pattern> {
+    pub(crate) fn topics_or_all(text: Option<&str>) -> Result<Pattern> {
         Pattern::new("topics", text.unwrap_or(".*"))
     }
 
@@ -62,7 +62,7 @@ pub(crate) enum Scope {
 }
 
 impl Scope {
-    pub(crate) fn has(&self, name: &str) -> bool {
+    pub(crate) fn contains(&self, name: &str) -> bool {
         match self {
             Scope::Prefix(prefix) => name.starts_with(prefix),
             Scope::Name(own) => own == name,
@@ -72,12 +72,12 @@ impl Scope {
     pub(crate) fn includes(&self, other: &Scope) -> bool {
         match (self, other) {
             (Scope::Name(_), Scope::Prefix(_)) => false,
-            (_, Scope::Prefix(text) | Scope::Name(text)) => self.has(text),
+            (_, Scope::Prefix(text) | Scope::Name(text)) => self.contains(text),
         }
     }
 
     /// The names that are in both.
-    pub(crate) fn meet(&self, other: &Scope) -> Option<Scope> {
+    pub(crate) fn intersection(&self, other: &Scope) -> Option<Scope> {
         if self.includes(other) {
             Some(other.clone())
         } else {
@@ -90,7 +90,7 @@ impl Scope {
 /// as people mean it.
 pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
     let is_plain = |letter: char| letter.is_alphanumeric() || "._-/".contains(letter);
-    let alternatives = parts(text).into_iter().flat_map(|part| {
+    let alternatives = split_expressions(text).into_iter().flat_map(|part| {
         if part.contains(['(', '[']) {
             vec![part]
         } else {
@@ -119,7 +119,10 @@ pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
 }
 
 /// The whole names that a pattern spells out, and that none of these topics has.
-pub(crate) fn unmatched<'n>(text: &str, topics: impl Iterator<Item = &'n str>) -> BTreeSet<String> {
+pub(crate) fn unmatched_names<'n>(
+    text: &str,
+    topics: impl Iterator<Item = &'n str>,
+) -> BTreeSet<String> {
     let names = scopes(text)
         .into_iter()
         .filter_map(|(scope, _)| match scope {
@@ -134,7 +137,7 @@ pub(crate) fn unmatched<'n>(text: &str, topics: impl Iterator<Item = &'n str>) -
 }
 
 /// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.
-fn parts(text: &str) -> Vec<&str> {
+fn split_expressions(text: &str) -> Vec<&str> {
     let mut depth = 0_usize;
     let mut is_escaped = false;
     let separates = |letter: char| {

@@ -25,18 +25,18 @@ use streambus_proto::messages::mirror_append_request::MirrorAppendPartition;
 use streambus_proto::records::BatchHeader;
 
 use crate::error::{MirrorError, Result};
-use crate::link::{ActiveLink, Local, lock};
+use crate::link::{ActiveLink, LocalClient, lock};
 use crate::read::BatchReader;
 use crate::requests::now_ms;
-use crate::source::Source;
+use crate::source::SourceClient;
 use crate::{identity, status};
 use fetcher::{Bandwidth, Fetcher};
 
 pub(crate) use slot::Slot;
 
 /// The time between two rounds if nothing happens, and the least time between them.
-const PAUSE: Duration = Duration::from_secs(1);
-const PAUSE_MIN: Duration = Duration::from_millis(100);
+const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// How often the settings of compaction are read again.
 const CONFIGS_EVERY: Duration = Duration::from_secs(10);
 /// The first cluster version in which a tombstone stays until each replica has compacted past it.
@@ -47,8 +47,8 @@ type Positions = BTreeMap<(TopicId, i32), MirrorPosition>;
 
 struct Dispatcher {
     link: Arc<ActiveLink>,
-    local: Local,
-    source: Source,
+    local: LocalClient,
+    source: SourceClient,
     /// By the address of the source's broker. Dropping one ends its threads.
     fetchers: BTreeMap<String, Fetcher>,
     bandwidth: Arc<Bandwidth>,
@@ -59,37 +59,38 @@ struct Dispatcher {
 pub(crate) fn dispatch(link: &Arc<ActiveLink>) {
     let mut dispatcher = Dispatcher {
         link: Arc::clone(link),
-        local: Local::new(&link.entry),
-        source: Source::new(link.settings.source.clone(), link),
+        local: LocalClient::new(&link.entry),
+        source: SourceClient::new(link.settings.source.clone(), link),
         fetchers: BTreeMap::new(),
         bandwidth: Arc::default(),
         configs_read: None,
     };
-    while !link.is_over() {
-        if let Err(error) = dispatcher.round() {
-            link.failed(&error);
+    while !link.is_shut_down() {
+        if let Err(error) = dispatcher.run_round() {
+            link.record_failure(&error);
         }
-        std::thread::sleep(PAUSE_MIN);
-        std::thread::park_timeout(PAUSE);
+        std::thread::sleep(ROUND_INTERVAL_MIN);
+        std::thread::park_timeout(ROUND_INTERVAL);
     }
 }
 
 impl Dispatcher {
-    fn round(&mut self) -> Result<()> {
-        if let Err(error) = self.settle_overtaken() {
-            self.link.failed(&error);
+    fn run_round(&mut self) -> Result<()> {
+        if let Err(error) = self.resolve_overtaken() {
+            self.link.record_failure(&error);
         }
-        self.stop_topics()?;
+        self.stop_failed_topics()?;
         let all = self.link.topics();
         let is_copied = |topic: &&MirroredTopic| {
             matches!(topic.state, MirrorState::Mirroring | MirrorState::Paused)
         };
         let topics: Vec<&MirroredTopic> = all.iter().filter(is_copied).collect();
-        self.find_own(&topics)?;
-        let own = lock(&self.link.slots).len();
+        self.refresh_slots(&topics)?;
+        let led_partitions = lock(&self.link.slots).len();
         if let Some(rate) = self.link.settings.bytes_per_second {
-            let in_all: i32 = topics.iter().map(|topic| topic.partition_count).sum();
-            self.bandwidth.share(rate, own, in_all);
+            let total_partitions: i32 = topics.iter().map(|topic| topic.partition_count).sum();
+            self.bandwidth
+                .set_node_share(rate, led_partitions, total_partitions);
         }
         let mirroring = topics
             .iter()
@@ -108,20 +109,20 @@ impl Dispatcher {
         }
         let names: BTreeSet<&str> = slots.iter().map(|slot| &*slot.partition.topic).inserted();
         let names: Vec<&str> = names.into_iter().collect();
-        self.read_configs(&names, &slots)?;
-        let view = self.source.ask(|client| {
+        self.refresh_compaction_configs(&names, &slots)?;
+        let view = self.source.request(|client| {
             let view = client.metadata(Some(&names))?;
-            identity::check(&view, all.iter(), None).map(|()| view)
+            identity::check_cluster_id(&view, all.iter(), None).map(|()| view)
         })?;
-        self.route(&slots, &view)
+        self.assign_fetchers(&slots, &view)
     }
 
     /// Stops the topics in which a partition cannot go on.
-    fn stop_topics(&mut self) -> Result<()> {
+    fn stop_failed_topics(&mut self) -> Result<()> {
         let slots: Vec<Arc<Slot>> = lock(&self.link.slots).values().cloned().collect();
         let mut stopped = BTreeSet::new();
         for slot in slots {
-            let Some(reason) = slot.state().stop.clone() else {
+            let Some(reason) = slot.state().stop_reason.clone() else {
                 continue;
             };
             let topic = &*slot.partition.topic;
@@ -152,7 +153,7 @@ impl Dispatcher {
     }
 
     /// The positions of the partitions that this node leads. The node refuses the others.
-    fn positions(&mut self, topics: &[&MirroredTopic]) -> Result<Positions> {
+    fn led_positions(&mut self, topics: &[&MirroredTopic]) -> Result<Positions> {
         let of_topic = |topic: &&MirroredTopic| {
             let topic_id = topic.id;
             (0..topic.partition_count).map(move |index| (topic_id, index))
@@ -185,24 +186,23 @@ impl Dispatcher {
     }
 
     /// Gives each partition that this node leads a slot, and drops the other slots.
-    fn find_own(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
+    fn refresh_slots(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
         let before = lock(&self.link.slots).clone();
         let appended =
             |(key, slot): (&(TopicId, i32), &Arc<Slot>)| (*key, slot.state().appended_end);
         let appended: BTreeMap<_, _> = before.iter().map(appended).inserted();
-        let positions = self.positions(topics)?;
+        let positions = self.led_positions(topics)?;
         let by_id: BTreeMap<TopicId, &MirroredTopic> =
             topics.iter().map(|it| (it.id, *it)).inserted();
         let is_new_and_empty = |(key, position): (_, &MirrorPosition)| {
             !before.contains_key(key) && position.log_end.0 == 0
         };
         // Without the status, the other partitions go on.
-        let status = positions
-            .iter()
-            .any(is_new_and_empty)
-            .then(|| status::of_link(self.local.client()?, &self.link.name, self.link.created_ms));
+        let status = positions.iter().any(is_new_and_empty).then(|| {
+            status::read_link_status(self.local.client()?, &self.link.name, self.link.created_ms)
+        });
         let status = status
-            .and_then(|read| read.map_err(|error| self.link.failed(&error)).ok())
+            .and_then(|read| read.map_err(|error| self.link.record_failure(&error)).ok())
             .map(Option::unwrap_or_default);
         let mut after = BTreeMap::new();
         for (key, position) in positions {
@@ -215,7 +215,7 @@ impl Dispatcher {
             let slot = if let Some(slot) = known {
                 let mut state = slot.state();
                 // The log is shorter if another node led it for a moment.
-                if (state.needs_position && state.rests_until <= Instant::now())
+                if (state.needs_position && state.retry_at <= Instant::now())
                     || appended
                         .get(&key)
                         .is_some_and(|end| position.log_end < *end)
@@ -227,7 +227,7 @@ impl Dispatcher {
                 continue;
             } else {
                 let partition = TopicPartition::new(topic.name.as_str(), key.1);
-                let last = self.last_batch(&partition, position);
+                let last = self.last_committed_batch(&partition, position);
                 // The partition followed its source at least until its newest record.
                 let followed_ms =
                     last.map_or(i64::MAX, |it| it.max_timestamp.max(self.link.followed_ms));
@@ -251,7 +251,7 @@ impl Dispatcher {
     }
 
     /// The last batch of a log, if it is committed.
-    fn last_batch(
+    fn last_committed_batch(
         &mut self,
         partition: &TopicPartition,
         position: MirrorPosition,
@@ -268,7 +268,7 @@ impl Dispatcher {
         BatchReader::new(client, partition, Offset(end.0 - 1)..end).first_header()
     }
 
-    fn read_configs(&mut self, names: &[&str], slots: &[Arc<Slot>]) -> Result<()> {
+    fn refresh_compaction_configs(&mut self, names: &[&str], slots: &[Arc<Slot>]) -> Result<()> {
         if self
             .configs_read
             .is_some_and(|at| at.elapsed() < CONFIGS_EVERY)
@@ -282,7 +282,9 @@ impl Dispatcher {
         // The broker calls a missing topic of a tenant invalid, for the slash in its name.
         let found = found.excusing(ErrorCode::InvalidTopicException);
         let found = found.excusing(ErrorCode::UnknownTopicOrPartition).whole()?;
-        let source_version = self.source.ask(|client| Ok(client.cluster_version()?))?;
+        let source_version = self
+            .source
+            .request(|client| Ok(client.cluster_version()?))?;
         for slot in slots {
             if let Some(configs) = found.get(&*slot.partition.topic) {
                 let pull = &mut slot.state().pull;
@@ -295,7 +297,7 @@ impl Dispatcher {
     }
 
     /// Gives each slot to the fetcher of its leader at the source.
-    fn route(&mut self, slots: &[Arc<Slot>], view: &ClusterView) -> Result<()> {
+    fn assign_fetchers(&mut self, slots: &[Arc<Slot>], view: &ClusterView) -> Result<()> {
         let topics: BTreeMap<_, _> = view.topics.iter().map(|it| (&it.name, it)).inserted();
         let brokers: BTreeMap<_, _> = view.brokers.iter().map(|it| (it.id, it)).inserted();
         let mut routes: BTreeMap<String, Vec<Arc<Slot>>> = BTreeMap::new();
@@ -305,7 +307,7 @@ impl Dispatcher {
                 continue;
             };
             let partition = topic.partitions.get(&slot.partition.index);
-            slot.state().is_surplus = partition.is_none() && !topic.partitions.is_empty();
+            slot.state().is_missing_at_source = partition.is_none() && !topic.partitions.is_empty();
             let leader =
                 partition.and_then(|it| Some((brokers.get(&it.leader?)?, it.leader_epoch)));
             let Some((leader, leader_epoch)) = leader else {
@@ -314,15 +316,15 @@ impl Dispatcher {
             };
             let mut state = slot.state();
             if let Err(stop) = state.pull.located(topic.id, leader_epoch) {
-                state.stop = Some(stop.to_string());
-                self.link.wake();
+                state.stop_reason = Some(stop.to_string());
+                self.link.wake_dispatcher();
             }
             let address = format!("{}:{}", leader.host, leader.port);
             routes.entry(address).or_default().push(Arc::clone(slot));
         }
         self.fetchers
             .retain(|address, _| routes.contains_key(address));
-        self.bandwidth.split(routes.len());
+        self.bandwidth.set_fetcher_count(routes.len());
         for (address, slots) in routes {
             if let Some(fetcher) = self.fetchers.get(&address) {
                 fetcher.assign(slots);

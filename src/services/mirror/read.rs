@@ -15,7 +15,7 @@ use streambus_proto::records::{BatchHeader, BatchView, Batches, Record};
 use crate::error::Result;
 
 /// A read fails after this time without progress.
-const STALL: Duration = Duration::from_secs(30);
+const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The raw batches of a partition, one by one.
 pub(crate) struct BatchReader<'c> {
@@ -44,7 +44,7 @@ impl<'c> BatchReader<'c> {
     /// The next batch that has an offset in the range.
     pub(crate) fn next_batch(&mut self) -> Result<Option<BatchView<'_>>> {
         while self.position == self.fetched.len() {
-            let Some(fetched) = read_next(self.client, &mut self.cursor, STALL)? else {
+            let Some(fetched) = read_next(self.client, &mut self.cursor, STALL_TIMEOUT)? else {
                 return Ok(None);
             };
             let batches: Vec<_> = fetched.batches().map(|batch| batch.as_bytes()).collect();
@@ -66,23 +66,23 @@ impl<'c> BatchReader<'c> {
 fn read_next(
     client: &mut Client,
     cursor: &mut RangeCursor,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Option<FetchedBatches>> {
-    Ok(client.with_patience(patience, |client| client.read_next(cursor))?)
+    Ok(client.with_patience(timeout, |client| client.read_next(cursor))?)
 }
 
 /// Hands on the committed records in a range, which must end at or before the last stable offset.
-pub(crate) fn committed_records(
+pub(crate) fn for_each_committed_record(
     client: &mut Client,
     (partition, range): (&TopicPartition, Range<Offset>),
-    mut hand_on: impl FnMut(&BatchView<'_>, &Record<'_>) -> Result<()>,
+    mut on_record: impl FnMut(&BatchView<'_>, &Record<'_>) -> Result<()>,
 ) -> Result<()> {
     let mut cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadCommitted);
-    while let Some(fetched) = read_next(client, &mut cursor, STALL)? {
+    while let Some(fetched) = read_next(client, &mut cursor, STALL_TIMEOUT)? {
         let mut outcome = Ok(());
         fetched.records(|batch, record| {
             if outcome.is_ok() {
-                outcome = hand_on(batch, record);
+                outcome = on_record(batch, record);
             }
         })?;
         outcome?;
@@ -92,7 +92,7 @@ pub(crate) fn committed_records(
 
 /// Reads a range, and goes on at the new start of the log whenever retention overtakes the read.
 /// Returns the last such start.
-pub(crate) fn outrunning_retention(
+pub(crate) fn read_past_retention(
     client: &mut Client,
     (partition, mut range): (&TopicPartition, Range<Offset>),
     mut read: impl FnMut(&mut Client, Range<Offset>) -> Result<()>,
@@ -115,7 +115,7 @@ pub(crate) fn outrunning_retention(
 }
 
 /// Whether compaction has worked on the records from this offset on.
-pub(crate) fn is_cleaned(
+pub(crate) fn was_compacted_from(
     client: &mut Client,
     partition: &TopicPartition,
     from: Offset,
@@ -123,7 +123,7 @@ pub(crate) fn is_cleaned(
     let end = client.end_offset(partition, Isolation::ReadUncommitted)?;
     let mut cursor = RangeCursor::new(partition.clone(), from..end, Isolation::ReadUncommitted);
     loop {
-        match read_next(client, &mut cursor, STALL) {
+        match read_next(client, &mut cursor, STALL_TIMEOUT) {
             Ok(None) => return Ok(false),
             Ok(Some(fetched))
                 if !fetched.has_gaps()
@@ -137,16 +137,16 @@ pub(crate) fn is_cleaned(
 }
 
 /// The first offset of each transaction, by its producer.
-pub(crate) type Transactions = BTreeMap<ProducerId, Offset>;
+pub(crate) type TransactionStarts = BTreeMap<ProducerId, Offset>;
 
 /// All transactions that a switch has aborted. The metadata lists only the first, and the log the
 /// others. `None` if it no longer does.
-pub(crate) fn aborted_by(
+pub(crate) fn transactions_aborted_by_switch(
     client: &mut Client,
     partition: &TopicPartition,
     fork: &Fork,
-) -> Option<Transactions> {
-    let (mut found, count): (Transactions, _) = (
+) -> Option<TransactionStarts> {
+    let (mut found, count): (TransactionStarts, _) = (
         fork.aborted.iter().copied().collect(),
         usize::try_from(fork.aborted_count).ok()?,
     );
@@ -165,13 +165,13 @@ pub(crate) fn aborted_by(
 }
 
 /// The transactions that are open at an offset. It reads the whole log before that.
-pub(crate) fn open_at(
+pub(crate) fn transactions_open_at(
     client: &mut Client,
     partition: &TopicPartition,
     end: Offset,
-) -> Result<Transactions> {
-    let mut open = Transactions::new();
-    outrunning_retention(client, (partition, Offset(0)..end), |client, range| {
+) -> Result<TransactionStarts> {
+    let mut open = TransactionStarts::new();
+    read_past_retention(client, (partition, Offset(0)..end), |client, range| {
         open.clear();
         let mut reader = BatchReader::new(client, partition, range);
         while let Some(batch) = reader.next_batch()? {

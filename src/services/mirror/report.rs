@@ -6,10 +6,10 @@ use streambus_client::mirror::{MirrorLink, MirrorQuery, MirrorState, MirroredTop
 use utoipa::ToSchema;
 
 use crate::error::Result;
-use crate::failover::{losses, risks};
+use crate::failover::{group_risk_notes, loss_notes};
 use crate::follow::not_carried;
-use crate::options::{Ending, JobKind, LinkOptions, find, latest, topics_of};
-use crate::requests::{across_tenants, now_ms};
+use crate::options::{JobKind, LinkEnding, LinkOptions, find_link, latest_mirrors, topics_of_link};
+use crate::requests::{all_tenants_client, now_ms};
 use crate::settings::LinkSettings;
 use crate::status;
 use crate::status::{JobState, JobStatus, LinkStatus};
@@ -104,20 +104,20 @@ fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicRepo
             .map(|known| known.lag_records)
             .filter(|lag| *lag > 0 || topic.state != MirrorState::Stopped),
         lag_seconds: known.filter(|known| !known.is_first_copy).map(|known| {
-            let rewound_ms = status.and_then(|status| status.rewound_ms(topic));
+            let rewound_ms = status.and_then(|status| status.rewind_time_ms(topic));
             seconds(known.reached_ms.min(rewound_ms.unwrap_or(i64::MAX)))
         }),
     }
 }
 
-fn state(
+fn link_state(
     options: &LinkOptions,
     status: Option<&LinkStatus>,
     topics: &[&MirroredTopic],
 ) -> LinkState {
     match (options.ending, status) {
-        (Some(Ending::Promoted), _) => LinkState::Promoted,
-        (Some(Ending::FailedOver), _) => LinkState::FailedOver,
+        (Some(LinkEnding::Promoted), _) => LinkState::Promoted,
+        (Some(LinkEnding::FailedOver), _) => LinkState::FailedOver,
         _ if options
             .job
             .as_ref()
@@ -139,16 +139,17 @@ fn state(
 }
 
 fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Result<LinkReport> {
-    let options = LinkOptions::of(link)?;
-    let topics = topics_of(mirrors, &link.name);
-    let (status, unreadable) = match status::of_link(client, &link.name, options.created_ms) {
-        Ok(None) if status::is_hidden(client) => {
-            let reason = "the status cannot be read: that needs read on the topic _mirrors";
-            (None, Some(reason.to_owned()))
-        }
-        Ok(status) => (status, None),
-        Err(error) => (None, Some(format!("the status cannot be read: {error}"))),
-    };
+    let options = LinkOptions::from_link(link)?;
+    let topics = topics_of_link(mirrors, &link.name);
+    let (status, unreadable) =
+        match status::read_link_status(client, &link.name, options.created_ms) {
+            Ok(None) if status::is_read_denied(client) => {
+                let reason = "the status cannot be read: that needs read on the topic _mirrors";
+                (None, Some(reason.to_owned()))
+            }
+            Ok(status) => (status, None),
+            Err(error) => (None, Some(format!("the status cannot be read: {error}"))),
+        };
     let status = status.as_ref();
     let live = status.filter(|_| options.ending.is_none());
     let age_ms = live
@@ -163,13 +164,13 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     let last_job = status.and_then(|status| status.job.clone());
     let job = match &options.job {
         // An earlier promotion of some topics says nothing about the failover of the others.
-        None if options.ending == Some(Ending::FailedOver) => {
+        None if options.ending == Some(LinkEnding::FailedOver) => {
             last_job.filter(|job| job.kind == JobKind::Verify && job.state != JobState::Running)
         }
         None => last_job.filter(|job| job.state != JobState::Running),
         Some(job) => last_job
             .filter(|last| last.id == job.id)
-            .or_else(|| Some(JobStatus::begun(job))),
+            .or_else(|| Some(JobStatus::started(job))),
     };
     let reports: Vec<TopicReport> = topics
         .iter()
@@ -182,7 +183,7 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         not_carried((client, mirrors), &link.name, &options.settings);
     Ok(LinkReport {
         name: link.name.clone(),
-        state: state(&options, status, &topics),
+        state: link_state(&options, status, &topics),
         lag_records: measured
             .map(|_| reports.iter().filter_map(|topic| topic.lag_records).sum())
             .filter(|lag| *lag > 0 || topics.iter().all(|it| it.state != MirrorState::Stopped)),
@@ -193,8 +194,12 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         }),
         error: unreadable.or(stale).or_else(|| live?.error.clone()),
         notes: status.map_or_default(|status| {
-            if options.ending == Some(Ending::FailedOver) {
-                [losses(status, &topics), risks(status, &topics)].concat()
+            if options.ending == Some(LinkEnding::FailedOver) {
+                [
+                    loss_notes(status, &topics),
+                    group_risk_notes(status, &topics),
+                ]
+                .concat()
             } else {
                 status.notes.clone()
             }
@@ -209,8 +214,8 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
 }
 
 /// The links as the node knows them. It needs no controller then.
-fn known(client: &mut Client) -> Result<Mirrors> {
-    match client.impatiently(|client| latest(client, false)) {
+fn available_mirrors(client: &mut Client) -> Result<Mirrors> {
+    match client.impatiently(|client| latest_mirrors(client, false)) {
         Ok(mirrors) => Ok(mirrors),
         Err(_) => Ok(client.describe_mirrors(&MirrorQuery::default())?),
     }
@@ -221,8 +226,8 @@ fn known(client: &mut Client) -> Result<Mirrors> {
 /// # Errors
 /// If the cluster does not answer, or refuses.
 pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = known(client)?;
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = available_mirrors(client)?;
     mirrors
         .links
         .iter()
@@ -235,7 +240,7 @@ pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
 /// # Errors
 /// Also if there is no such link.
 pub fn describe(client: &mut Client, name: &str) -> Result<LinkReport> {
-    let client = &mut across_tenants(client)?;
-    let mirrors = known(client)?;
-    link_report(client, find(&mirrors, name)?, &mirrors)
+    let client = &mut all_tenants_client(client)?;
+    let mirrors = available_mirrors(client)?;
+    link_report(client, find_link(&mirrors, name)?, &mirrors)
 }

@@ -20,37 +20,40 @@ pub(crate) fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartitio
 }
 
 /// The high watermarks that leaders know now. It waits for none, because the next round asks again.
-pub(crate) fn ends_now(client: &mut Client, partitions: &[TopicPartition]) -> Gathered<Offsets> {
+pub(crate) fn available_high_watermarks(
+    client: &mut Client,
+    partitions: &[TopicPartition],
+) -> Gathered<Offsets> {
     client.with_patience(Duration::ZERO, |client| {
         client.end_offsets(partitions, Isolation::ReadUncommitted)
     })
 }
 
 /// The log starts, without those that no leader knows now.
-pub(crate) fn starts_now(client: &mut Client, partitions: &[TopicPartition]) -> Offsets {
+pub(crate) fn available_log_starts(client: &mut Client, partitions: &[TopicPartition]) -> Offsets {
     let starts = client.with_patience(Duration::ZERO, |client| client.start_offsets(partitions));
     starts.partial().0
 }
 
-pub(crate) fn id_for_all_tenants() -> String {
+pub(crate) fn all_tenants_client_id() -> String {
     format!("{ALL_TENANTS_CLIENT}-mirror")
 }
 
 /// A client of the same user that also sees the topics of tenants, if that user is an operator.
-pub(crate) fn across_tenants(client: &mut Client) -> Result<Client> {
+pub(crate) fn all_tenants_client(client: &mut Client) -> Result<Client> {
     Ok(client.sibling(|config| {
-        config.client_id = id_for_all_tenants();
+        config.client_id = all_tenants_client_id();
         config.connection.frame_bytes_max = ANSWER_BYTES_MAX;
     })?)
 }
 
 /// A client for which groups, transactions and ACLs are those of a tenant.
-pub(crate) fn within_tenant(client: &mut Client, id: &str) -> Result<Client> {
+pub(crate) fn tenant_client(client: &mut Client, id: &str) -> Result<Client> {
     Ok(client.sibling(|config| config.client_id = format!("{ALL_TENANTS_CLIENT}@{id}"))?)
 }
 
 /// A name with its tenant in front, if it has one.
-pub(crate) fn full_name(tenant: Option<&str>, name: &str) -> String {
+pub(crate) fn qualified_name(tenant: Option<&str>, name: &str) -> String {
     tenant.map_or_else(|| name.to_owned(), |id| joined(id, name))
 }
 

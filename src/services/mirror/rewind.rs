@@ -22,7 +22,7 @@ use streambus_proto::messages::DescribeMirrorsRequest;
 use crate::cut::{GapSearch, GroupCut, LinkCut};
 use crate::error::{MirrorError, Result};
 use crate::failback::groups;
-use crate::requests::{ends_now, full_name, within_tenant};
+use crate::requests::{available_high_watermarks, qualified_name, tenant_client};
 use crate::settings::tenant_of;
 use crate::status::LinkStatus;
 use crate::tail_file::{RecordLine, TailFile};
@@ -38,18 +38,18 @@ pub(crate) fn is_failing_over(topic: &MirroredTopic) -> bool {
 }
 
 /// Whether a topic has stopped because it cannot follow its source.
-pub(crate) fn has_stopped(topic: &MirroredTopic) -> bool {
+pub(crate) fn has_stopped_on_error(topic: &MirroredTopic) -> bool {
     topic.state == MirrorState::Stopped && !is_failing_over(topic)
 }
 
 /// Whether a failover leaves a topic as it is, because its source may no longer have its records.
 /// A topic that has stopped only because its link was deleted still goes back to the cut.
 pub(crate) fn keeps_its_tail(topic: &MirroredTopic) -> bool {
-    has_stopped(topic) && topic.reason != format!("link {} was deleted", topic.source.link)
+    has_stopped_on_error(topic) && topic.reason != format!("link {} was deleted", topic.source.link)
 }
 
 /// Makes a topic take no more batches.
-pub(crate) fn stop(client: &mut Client, topic: &MirroredTopic) -> Result<()> {
+pub(crate) fn stop_for_failover(client: &mut Client, topic: &MirroredTopic) -> Result<()> {
     let change = MirrorChange::Stop(FAILING_OVER.to_owned());
     Ok(client.alter_mirror(&topic.name, &change, false)?)
 }
@@ -75,20 +75,20 @@ fn await_stop(client: &mut Client, topic: &str) -> Result<()> {
 
 /// The cut to which these topics go back: the newest, if they have it whole by now. Topics that
 /// have switched count with their forks, so that a second run finds the same cut.
-pub(crate) fn chosen_cut<'s>(
+pub(crate) fn choose_cut<'s>(
     client: &mut Client,
     status: &'s LinkStatus,
     topics: &[&MirroredTopic],
 ) -> Option<&'s LinkCut> {
     let next = status.next_cut.as_ref();
-    let next = next.filter(|cut| has_whole(client, cut, topics).unwrap_or(false));
+    let next = next.filter(|cut| is_cut_whole(client, cut, topics).unwrap_or(false));
     next.or(status.cut.as_ref())
 }
 
-fn has_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> Result<bool> {
+fn is_cut_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> Result<bool> {
     let own = topics.iter().filter(|topic| !keeps_its_tail(topic));
-    let own = own.filter_map(|topic| Some((*topic, cut.of(topic)?)));
-    let own: Vec<_> = own.filter(|(_, it)| it.is_awaited()).collect();
+    let own = own.filter_map(|topic| Some((*topic, cut.topic_cut(topic)?)));
+    let own: Vec<_> = own.filter(|(_, it)| it.has_required_ends()).collect();
     let (names, mut gaps): (Vec<_>, _) = (
         own.iter().map(|(topic, _)| &*topic.name).collect(),
         GapSearch::default(),
@@ -98,11 +98,11 @@ fn has_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> R
     for (topic, known) in own {
         let partition = |index| TopicPartition::new(&*topic.name, index);
         let partitions: Vec<_> = (0..topic.partition_count).map(partition).collect();
-        let (mut ends, _) = ends_now(client, &partitions).partial();
+        let (mut ends, _) = available_high_watermarks(client, &partitions).partial();
         let forks = topic.forks.iter();
         ends.extend(forks.map(|fork| (partition(fork.partition), fork.offset)));
         if !known.is_reached(&topic.name, &ends)
-            || gaps.finds_gap(client, (&topic.name, known), deadline)? != Some(false)
+            || gaps.search_topic(client, (&topic.name, known), deadline)? != Some(false)
         {
             return Ok(false);
         }
@@ -131,8 +131,8 @@ impl<'a> Rewind<'a> {
     }
 
     /// Finds what a topic loses.
-    pub(crate) fn add(&mut self, client: &mut Client, topic: &MirroredTopic) -> Result<()> {
-        let Some(cut) = self.cut.of(topic).filter(|_| !keeps_its_tail(topic)) else {
+    pub(crate) fn find_tails(&mut self, client: &mut Client, topic: &MirroredTopic) -> Result<()> {
+        let Some(cut) = self.cut.topic_cut(topic).filter(|_| !keeps_its_tail(topic)) else {
             return Ok(());
         };
         if topic.state == MirrorState::Stopped {
@@ -141,7 +141,7 @@ impl<'a> Rewind<'a> {
         for index in 0..topic.partition_count {
             let partition = TopicPartition::new(&*topic.name, index);
             // A partition that has never had a transaction need not be read.
-            let newest = self.newest.of(topic);
+            let newest = self.newest.topic_cut(topic);
             let plain = newest.filter(|it| !it.transactional.contains_key(&index));
             let plain = plain.filter(|_| !cut.transactional.contains_key(&index));
             let cut = plain.unwrap_or(cut);
@@ -159,7 +159,7 @@ impl<'a> Rewind<'a> {
     }
 
     /// Saves what a topic loses, and has its switch remove that. Returns the file.
-    pub(crate) fn plan(
+    pub(crate) fn save_and_plan(
         &self,
         client: &mut Client,
         topic: &MirroredTopic,
@@ -171,7 +171,7 @@ impl<'a> Rewind<'a> {
         let ranges: Vec<_> = ranges.collect();
         let mut file = TailFile::new(folder, &topic.name, (topic.id, &ranges));
         let path = file.path();
-        let unwritten = |error: std::io::Error| {
+        let write_error = |error: std::io::Error| {
             MirrorError::Conflict(format!(
                 "{} can't be written: {error}; topic {} has not switched, and has lost nothing",
                 path.display(),
@@ -181,12 +181,12 @@ impl<'a> Rewind<'a> {
         let mut has_lines = false;
         for (tail, partition) in &tails {
             let Some(tail) = tail else { continue };
-            tail.lines(client, partition, line, |line| {
+            tail.for_each_lost_record(client, partition, line, |line| {
                 has_lines = true;
-                file.write(line).map_err(unwritten)
+                file.write(line).map_err(write_error)
             })?;
         }
-        file.publish().map_err(unwritten)?;
+        file.publish().map_err(write_error)?;
         // Also without a tail, because an earlier run may have planned one.
         let offsets: Vec<_> = ranges.iter().map(|it| it.map(|it| it.start)).collect();
         client.plan_rewind(topic.id, &offsets)?;
@@ -198,8 +198,8 @@ impl<'a> Rewind<'a> {
     pub(crate) fn move_groups(&self, client: &mut Client) -> Vec<String> {
         let mut notes = Vec::new();
         for group in &self.cut.groups {
-            let name = full_name(group.tenant.as_deref(), &group.id);
-            let commit = |client: &mut Client| self.commit(client, group);
+            let name = qualified_name(group.tenant.as_deref(), &group.id);
+            let commit = |client: &mut Client| self.commit_cut_offsets(client, group);
             if let Err(error) = as_tenant(client, group.tenant.as_deref(), commit) {
                 notes.push(format!("group {name:?} keeps its offsets: {error}"));
             }
@@ -211,7 +211,7 @@ impl<'a> Rewind<'a> {
         let tenants: BTreeSet<_> = ends.keys().map(|it| tenant_of(&it.topic)).inserted();
         for tenant in tenants {
             let moved = as_tenant(client, tenant, |client| {
-                for (group, ends) in groups::beyond(client, tenant, &ends)? {
+                for (group, ends) in groups::find_beyond_cuts(client, tenant, &ends)? {
                     let moved = groups::move_back(client, (&group, &ends), Duration::ZERO);
                     notes.extend(moved.err().map(|why| why.to_string()));
                 }
@@ -224,9 +224,9 @@ impl<'a> Rewind<'a> {
         notes
     }
 
-    fn commit(&self, client: &mut Client, group: &GroupCut) -> Result<()> {
+    fn commit_cut_offsets(&self, client: &mut Client, group: &GroupCut) -> Result<()> {
         let clamped = group.positions().into_iter().filter_map(|(it, mut one)| {
-            let topic = full_name(group.tenant.as_deref(), &it.topic);
+            let topic = qualified_name(group.tenant.as_deref(), &it.topic);
             let end: Offset = *self.ends.get(&TopicPartition::new(topic, it.index))?;
             one.commit.offset = one.commit.offset.min(end);
             Some((it, one))
@@ -246,7 +246,7 @@ fn as_tenant(
     work: impl FnOnce(&mut Client) -> Result<()>,
 ) -> Result<()> {
     match tenant {
-        Some(id) => work(&mut within_tenant(client, id)?),
+        Some(id) => work(&mut tenant_client(client, id)?),
         None => work(client),
     }
 }

@@ -23,9 +23,9 @@ use streambus_settings::validation::CONTEXT;
 
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, lock};
-use crate::requests::full_name;
-use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
-use crate::source::Source;
+use crate::requests::qualified_name;
+use crate::settings::{LinkSettings, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
+use crate::source::SourceClient;
 
 /// How long a link goes by what it has read of this cluster's registry.
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
@@ -104,26 +104,32 @@ struct Registries {
 
 impl Registries {
     /// Why records with these ids must not be copied, if so.
-    fn conflict(
+    fn find_conflict(
         &self,
         settings: &LinkSettings,
-        (there, here): (&ContextPrefix, &ContextPrefix),
+        (source_context, local_context): (&ContextPrefix, &ContextPrefix),
         ids: &BTreeSet<i32>,
     ) -> Option<String> {
         let own = &self.own.ids;
         if self.source.is_hidden {
             // With either choice, the user has said where the schemas are.
-            let is_trusted = !settings.asks_for_schemas() || there != here;
-            let id = ids.iter().find(|id| own.has(here, SchemaId::Number(**id)));
+            let is_trusted = !settings.selects_schemas() || source_context != local_context;
+            let id = ids
+                .iter()
+                .find(|id| own.has(local_context, SchemaId::Number(**id)));
             return id.filter(|_| !is_trusted).map(|id| {
                 format!(
                     "schema {id} may be another one here and give wrong values, and the link's user may not read {SCHEMAS_TOPIC} at the source; allow that, or"
                 )
             });
         }
-        let may_be_given = self.issuer == IdIssuer::ThirdCluster && there == here;
+        let may_be_given = self.issuer == IdIssuer::ThirdCluster && source_context == local_context;
         ids.iter().find_map(|id| {
-            let is = match self.source.ids.fit((there, *id), (own, here))? {
+            let is = match self
+                .source
+                .ids
+                .fit((source_context, *id), (own, local_context))?
+            {
                 IdFit::Other => "is",
                 IdFit::Missing if may_be_given => "may become",
                 IdFit::Missing | IdFit::Same => return None,
@@ -135,10 +141,10 @@ impl Registries {
     }
 }
 
-const IMPORT: &str = "import the source's schemas into a context with `streambus schema export --registry SOURCE_URL | streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and";
+const IMPORT_ADVICE: &str = "import the source's schemas into a context with `streambus schema export --registry SOURCE_URL | streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and";
 
-fn registry_of(topic: &str) -> String {
-    full_name(tenant_of(topic), SCHEMAS_TOPIC)
+fn schemas_topic_for(topic: &str) -> String {
+    qualified_name(tenant_of(topic), SCHEMAS_TOPIC)
 }
 
 fn context_of(client: &mut Client, topic: &str) -> Result<ContextPrefix> {
@@ -149,7 +155,7 @@ fn context_of(client: &mut Client, topic: &str) -> Result<ContextPrefix> {
 }
 
 /// Who gives out the ids in this topic. `source` is the id of the link's source.
-fn issuer(local: &mut Client, name: &str, source: Option<&str>) -> Result<IdIssuer> {
+fn look_up_issuer(local: &mut Client, name: &str, source: Option<&str>) -> Result<IdIssuer> {
     if local.metadata(Some(&[name]))?.topics.is_empty() {
         return Ok(IdIssuer::Source);
     }
@@ -173,13 +179,15 @@ pub(crate) fn check_subjects(
     topics: &[&Topic],
 ) -> Result<()> {
     let mut by_registry = BTreeMap::<_, Vec<&str>>::new();
-    for topic in topics.iter().filter(|_| !settings.takes_ids_as_they_are()) {
-        let names = by_registry.entry(registry_of(&topic.name)).or_default();
+    for topic in topics.iter().filter(|_| !settings.trusts_schema_ids()) {
+        let names = by_registry
+            .entry(schemas_topic_for(&topic.name))
+            .or_default();
         names.push(&topic.name);
     }
     for (name, topics) in by_registry {
         let mut registries = Registries {
-            issuer: issuer(local, &name, cluster)?,
+            issuer: look_up_issuer(local, &name, cluster)?,
             ..Registries::default()
         };
         if registries.issuer == IdIssuer::Source {
@@ -194,13 +202,20 @@ pub(crate) fn check_subjects(
         // The link notes a topic whose settings it may not see, and does not copy it.
         let found = source.gather_configs(ConfigOwner::Topic, &topics, Some(&[CONTEXT]))?;
         for (topic, set) in found.partial().0 {
-            let there = ContextPrefix::of_setting(set.value(CONTEXT));
-            let here = ContextPrefix::of_setting(settings.context().or(set.value(CONTEXT)));
+            let source_context = ContextPrefix::of_setting(set.value(CONTEXT));
+            let local_context = ContextPrefix::of_setting(
+                settings.schema_context_override().or(set.value(CONTEXT)),
+            );
             let own_name = split(&topic).map_or(&*topic, |(_, own)| own);
-            let ids = registries.source.ids.ids_of_topic(&there, own_name);
-            if let Some(why) = registries.conflict(settings, (&there, &here), &ids) {
+            let ids = registries
+                .source
+                .ids
+                .ids_of_topic(&source_context, own_name);
+            if let Some(why) =
+                registries.find_conflict(settings, (&source_context, &local_context), &ids)
+            {
                 return Err(MirrorError::Conflict(format!(
-                    "topic {topic} is refused, and no link was created: {why} {IMPORT} create the link with --schema-context .NAME"
+                    "topic {topic} is refused, and no link was created: {why} {IMPORT_ADVICE} create the link with --schema-context .NAME"
                 )));
             }
         }
@@ -232,17 +247,17 @@ impl SchemaGuard {
     pub(crate) fn check(
         &self,
         link: &ActiveLink,
-        (local, source): (&mut Client, &mut Source),
+        (local, source): (&mut Client, &mut SourceClient),
         topic: (&str, TopicId),
         batches: &[u8],
     ) -> Result<()> {
-        if holds_schemas(topic.0) || link.settings.takes_ids_as_they_are() {
+        if is_schemas_topic(topic.0) || link.settings.trusts_schema_ids() {
             return Ok(());
         }
-        let name = registry_of(topic.0);
+        let name = schemas_topic_for(topic.0);
         let mut all = lock(&self.0);
         let guard = all.entry(name.clone()).or_default();
-        if guard.issuer(link, local, (&name, topic.1))? == IdIssuer::Source {
+        if guard.cached_issuer(link, local, (&name, topic.1))? == IdIssuer::Source {
             return Ok(());
         }
         drop(all);
@@ -258,12 +273,12 @@ impl SchemaGuard {
         }
         let mut all = lock(&self.0);
         let guard = all.entry(name).or_default();
-        guard.accept(&link.settings, (local, source), topic, ids)
+        guard.check_ids(&link.settings, (local, source), topic, ids)
     }
 }
 
 impl TenantGuard {
-    fn issuer(
+    fn cached_issuer(
         &mut self,
         link: &ActiveLink,
         local: &mut Client,
@@ -276,7 +291,7 @@ impl TenantGuard {
             let topics = link.topics();
             let topic = topics.iter().find(|it| it.id == topic_id);
             let source = topic.map(|it| &*it.source.cluster);
-            self.registries.issuer = issuer(local, registry, source)?;
+            self.registries.issuer = look_up_issuer(local, registry, source)?;
             self.looked_up = Some(Instant::now());
             self.accepted.retain(|_, it| it.1.elapsed() < ACCEPTED_FOR);
         }
@@ -284,14 +299,14 @@ impl TenantGuard {
     }
 
     /// Only acceptances are remembered, so a topic that the user has mended goes on at once.
-    fn accept(
+    fn check_ids(
         &mut self,
         settings: &LinkSettings,
-        (local, source): (&mut Client, &mut Source),
+        (local, source): (&mut Client, &mut SourceClient),
         (topic, topic_id): (&str, TopicId),
         mut ids: BTreeSet<i32>,
     ) -> Result<()> {
-        let name = registry_of(topic);
+        let name = schemas_topic_for(topic);
         let registries = &mut self.registries;
         if self
             .refreshed
@@ -311,19 +326,20 @@ impl TenantGuard {
         }
         registries.own.catch_up(local, &name)?;
         // The source has each schema before a record names it, and the batches are fetched already.
-        let there = source.ask(|client| {
+        let source_context = source.request(|client| {
             registries.source.catch_up(client, &name)?;
             context_of(client, topic)
         })?;
-        let here = context_of(local, topic)?;
-        let Some(why) = registries.conflict(settings, (&there, &here), &ids) else {
+        let local_context = context_of(local, topic)?;
+        let Some(why) = registries.find_conflict(settings, (&source_context, &local_context), &ids)
+        else {
             let both = [&registries.own.ids, &registries.source.ids];
             ids.retain(|id| both.iter().any(|registry| registry.has_anywhere(*id)));
             accepted.append(&mut ids);
             return Ok(());
         };
         let why = format!(
-            "{why} {IMPORT} run `streambus topic alter TOPIC --set {CONTEXT}=.NAME` and `streambus mirror resume`"
+            "{why} {IMPORT_ADVICE} run `streambus topic alter TOPIC --set {CONTEXT}=.NAME` and `streambus mirror resume`"
         );
         Err(ClientError::refused("schemas", ErrorCode::InvalidRecord, why).into())
     }

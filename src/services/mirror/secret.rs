@@ -62,7 +62,7 @@ impl SourceSecurity {
     }
 
     /// What a client needs.
-    pub(crate) fn for_client(&self) -> Result<Security> {
+    pub(crate) fn client_security(&self) -> Result<Security> {
         let mut security = Security::default();
         security.login = self.login().map_err(MirrorError::Invalid)?;
         if self.has_tls() {
@@ -165,7 +165,7 @@ mod tests {
             (r#"{"ca_pem":"hush"}"#, "it must be PEM"),
         ] {
             let security: SourceSecurity = serde_json::from_str(json).unwrap();
-            let shown = match security.for_client() {
+            let shown = match security.client_security() {
                 Ok(_) => security.summary().unwrap(),
                 Err(error) => error.to_string(),
             };

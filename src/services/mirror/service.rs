@@ -11,12 +11,12 @@ use streambus_runtime::{Service, ServiceThread, StopSignal, ThreadRefused};
 use streambus_telemetry::{Doorbell, MirrorMetrics, Registry};
 
 use crate::error::Result;
-use crate::link::{ActiveLink, Local, spawn};
-use crate::options::{LinkOptions, latest, topics_of};
+use crate::link::{ActiveLink, LocalClient, spawn};
+use crate::options::{LinkOptions, latest_mirrors, topics_of_link};
 use crate::{follow, pull};
 
 /// How often a node with links asks for changes.
-const PAUSE: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The command that began a switch completes it. The service steps in after this time.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
@@ -39,7 +39,7 @@ impl MirrorService {
         let thread = service.clone().supervise("mirror", move |stop| {
             loop {
                 let supervisor = Supervisor {
-                    local: Local::new(&entry),
+                    local: LocalClient::new(&entry),
                     entry: Arc::clone(&entry),
                     metrics: metrics.clone(),
                     mirrors: None,
@@ -58,7 +58,7 @@ impl MirrorService {
 
 struct Supervisor {
     entry: Arc<dyn Entry>,
-    local: Local,
+    local: LocalClient,
     metrics: Registry,
     mirrors: Option<Mirrors>,
     links: BTreeMap<String, Arc<ActiveLink>>,
@@ -67,7 +67,7 @@ struct Supervisor {
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.links.values().for_each(|link| link.end());
+        self.links.values().for_each(|link| link.shut_down());
     }
 }
 
@@ -76,19 +76,19 @@ impl Supervisor {
     /// loses nothing.
     fn run(mut self, service: &Service, stop: &StopSignal) -> Result<(), String> {
         let panics = service.panics();
-        while self.entry.has_mirror_links() && stop.sleep(PAUSE) {
+        while self.entry.has_mirror_links() && stop.sleep(POLL_INTERVAL) {
             if service.panics() > panics {
                 return Err("a panic on a thread of a link".to_owned());
             }
-            if let Err(error) = self.look() {
+            if let Err(error) = self.reconcile_links() {
                 tracing::debug!(%error, "the mirror service cannot read the links");
             }
         }
         Ok(())
     }
 
-    fn look(&mut self) -> Result<()> {
-        self.links.values().for_each(|link| link.set_metrics());
+    fn reconcile_links(&mut self) -> Result<()> {
+        self.links.values().for_each(|link| link.update_metrics());
         let query = MirrorQuery {
             with_secrets: true,
             known_index: self.mirrors.as_ref().map(|known| known.index),
@@ -99,25 +99,25 @@ impl Supervisor {
             let is_gone =
                 |name: &String, _: &mut _| mirrors.links.iter().all(|it| it.name != *name);
             for (_, link) in self.links.extract_if(.., is_gone) {
-                link.end();
+                link.shut_down();
             }
             for link in &mirrors.links {
-                if let Err(error) = self.keep(link, &mirrors) {
+                if let Err(error) = self.reconcile_link(link, &mirrors) {
                     tracing::error!(link = link.name, %error, "a link cannot start");
                 }
             }
             self.mirrors = Some(mirrors);
         }
-        let is_needed = self
+        let needs_settling = self
             .mirrors
             .as_ref()
-            .is_some_and(|all| !unfinished(all).is_empty());
-        if is_needed && !self.is_settling.swap(true, Ordering::Relaxed) {
-            let mut local = Local::new(&self.entry);
+            .is_some_and(|all| !unsettled_topics(all).is_empty());
+        if needs_settling && !self.is_settling.swap(true, Ordering::Relaxed) {
+            let mut local = LocalClient::new(&self.entry);
             let is_settling = Arc::clone(&self.is_settling);
             let started = spawn("mirror-settle", move || {
                 std::thread::sleep(SETTLE_AFTER);
-                if let Err(error) = settle(&mut local) {
+                if let Err(error) = settle_topics(&mut local) {
                     tracing::warn!(%error, "a mirrored topic cannot complete its switch yet");
                 }
                 is_settling.store(false, Ordering::Relaxed);
@@ -128,48 +128,50 @@ impl Supervisor {
     }
 
     /// Keeps a link running, or starts it with its new settings.
-    fn keep(&mut self, link: &MirrorLink, mirrors: &Mirrors) -> Result<()> {
-        let options = LinkOptions::of(link);
+    fn reconcile_link(&mut self, link: &MirrorLink, mirrors: &Mirrors) -> Result<()> {
+        let options = LinkOptions::from_link(link);
         let mut running = self.links.get(&link.name).cloned();
-        let is_current = |old: &ActiveLink| options.as_ref().is_ok_and(|it| old.is(link, it));
+        let is_current =
+            |old: &ActiveLink| options.as_ref().is_ok_and(|it| old.is_up_to_date(link, it));
         if let Some(old) = running.take_if(|old| !is_current(old)) {
-            old.end();
+            old.shut_down();
             self.links.remove(&link.name);
         }
         let options = options?;
         if options.ending.is_some() && options.job.is_none() {
             return Ok(());
         }
-        let topics = topics_of(mirrors, &link.name)
+        let topics = topics_of_link(mirrors, &link.name)
             .into_iter()
             .cloned()
             .collect();
         let active = match running {
             Some(active) => active,
-            None => self.start(link, &options)?,
+            None => self.start_link(link, &options)?,
         };
         active.update(options.is_paused || options.ending.is_some(), topics);
         self.links.insert(link.name.clone(), active);
         Ok(())
     }
 
-    fn start(&self, link: &MirrorLink, options: &LinkOptions) -> Result<Arc<ActiveLink>> {
+    fn start_link(&self, link: &MirrorLink, options: &LinkOptions) -> Result<Arc<ActiveLink>> {
         let metrics = MirrorMetrics::new(&self.metrics, &link.name);
         let active = Arc::new(ActiveLink::new(link, options, (&self.entry, metrics))?);
         let pulled = Arc::clone(&active);
         let followed = Arc::clone(&active);
         let dispatcher = spawn("mirror-link", move || pull::dispatch(&pulled))?;
         active.dispatcher.get_or_init(|| dispatcher);
-        spawn("mirror-follow", move || follow::run(&followed)).inspect_err(|_| active.end())?;
+        spawn("mirror-follow", move || follow::run(&followed))
+            .inspect_err(|_| active.shut_down())?;
         Ok(active)
     }
 }
 
 /// The topics whose switch or cut was begun, or whose link has ended before they switched.
-fn unfinished(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
+fn unsettled_topics(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
     let of_link = |link: &MirrorLink| {
-        let has_ended = LinkOptions::of(link).is_ok_and(|options| options.ending.is_some());
-        let mut topics = topics_of(mirrors, &link.name);
+        let has_ended = LinkOptions::from_link(link).is_ok_and(|options| options.ending.is_some());
+        let mut topics = topics_of_link(mirrors, &link.name);
         topics.retain(|topic| topic.state.is_unsettled() || (has_ended && topic.state.is_mirror()));
         topics
     };
@@ -177,11 +179,11 @@ fn unfinished(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
 }
 
 /// Completes what a command began before it crashed.
-fn settle(local: &mut Local) -> Result<()> {
+fn settle_topics(local: &mut LocalClient) -> Result<()> {
     let client = local.client()?;
-    let mirrors = latest(client, false)?;
+    let mirrors = latest_mirrors(client, false)?;
     let mut outcome = Ok(());
-    for topic in unfinished(&mirrors) {
+    for topic in unsettled_topics(&mirrors) {
         let step = if topic.state.is_unsettled() {
             client.settle_mirror(&topic.name).map(drop)
         } else {

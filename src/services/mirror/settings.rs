@@ -8,7 +8,7 @@ use streambus_settings::validation::CONTEXT;
 use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
-use crate::pattern::{Pattern, Scope, scopes, unmatched};
+use crate::pattern::{Pattern, Scope, scopes, unmatched_names};
 
 pub(crate) const SCHEMAS_TOPIC: &str = InternalTopic::SCHEMAS.name();
 const NAME_BYTES_MAX: usize = 64;
@@ -82,8 +82,8 @@ impl LinkSettings {
     }
 
     /// A note for each topic that the link names and its source does not list.
-    pub(crate) fn unlisted_topics(&self, source: &ClusterView) -> Vec<String> {
-        let names = unmatched(&self.topics, source.topics.iter().map(|it| &*it.name));
+    pub(crate) fn unlisted_topic_notes(&self, source: &ClusterView) -> Vec<String> {
+        let names = unmatched_names(&self.topics, source.topics.iter().map(|it| &*it.name));
         names
             .iter()
             .map(|name| {
@@ -93,16 +93,16 @@ impl LinkSettings {
     }
 
     /// The `schema.context` that new topics get, if not that of their source.
-    pub(crate) fn context(&self) -> Option<&str> {
+    pub(crate) fn schema_context_override(&self) -> Option<&str> {
         Some(&*self.schema_context).filter(|context| !context.is_empty())
     }
 
     /// Whether the user vouches that the ids in records mean the same here, or are no ids.
-    pub(crate) fn takes_ids_as_they_are(&self) -> bool {
+    pub(crate) fn trusts_schema_ids(&self) -> bool {
         self.schema_context == "."
     }
 
-    pub(crate) fn asks_for_schemas(&self) -> bool {
+    pub(crate) fn selects_schemas(&self) -> bool {
         self.schemas
             && !Pattern::new("exclude", &self.exclude).is_ok_and(|it| it.matches(SCHEMAS_TOPIC))
     }
@@ -114,7 +114,7 @@ impl LinkSettings {
                 StateKind::Acls if self.acls => Carriage::Carried,
                 StateKind::Deletions if self.deletions => Carriage::Carried,
                 StateKind::Tenants if !self.tenants.is_empty() => Carriage::Carried,
-                StateKind::Schemas if !self.asks_for_schemas() => Carriage::Left("not asked for"),
+                StateKind::Schemas if !self.selects_schemas() => Carriage::Left("not asked for"),
                 StateKind::GroupOffsets | StateKind::ShareProgress
                     if self.groups.trim().is_empty() =>
                 {
@@ -136,7 +136,7 @@ impl LinkSettings {
     }
 
     /// Checks the settings, and compiles their patterns.
-    pub(crate) fn selection(&self) -> Result<Selection> {
+    pub(crate) fn selection(&self) -> Result<LinkSelection> {
         let is_address = |address: &str| {
             let is_plain =
                 |letter: char| letter.is_ascii_alphanumeric() || ".-_:[]".contains(letter);
@@ -159,11 +159,11 @@ impl LinkSettings {
                 "a limit of {rate} bytes a second is refused: give {BYTES_PER_SECOND_MIN} or more, or pause the link"
             )));
         }
-        if let Some(context) = self.context() {
+        if let Some(context) = self.schema_context_override() {
             let checked = streambus_settings::topics::check(CONTEXT, context);
             checked.map_err(|error| MirrorError::Invalid(error.to_string()))?;
         }
-        Ok(Selection {
+        Ok(LinkSelection {
             topics: Pattern::new("topics", &self.topics)?,
             exclude: Pattern::new("exclude", &self.exclude)?,
             groups: Pattern::new("groups", &self.groups)?,
@@ -172,7 +172,7 @@ impl LinkSettings {
             named: scopes(&self.topics)
                 .into_iter()
                 .map(|(scope, _)| scope)
-                .filter(|scope| !scope.has(""))
+                .filter(|scope| !scope.contains(""))
                 .collect(),
         })
     }
@@ -180,7 +180,7 @@ impl LinkSettings {
 
 /// The compiled patterns of a link.
 #[derive(Debug, Clone)]
-pub(crate) struct Selection {
+pub(crate) struct LinkSelection {
     topics: Pattern,
     exclude: Pattern,
     pub(crate) groups: Pattern,
@@ -190,9 +190,11 @@ pub(crate) struct Selection {
     schemas: bool,
 }
 
-impl Selection {
+impl LinkSelection {
     pub(crate) fn has_topic(&self, name: &str) -> bool {
-        self.matches(name) && !is_own_affair(name) && (!name.starts_with("__") || self.names(name))
+        self.matches(name)
+            && !is_cluster_internal(name)
+            && (!name.starts_with("__") || self.spells_out(name))
     }
 
     fn matches(&self, name: &str) -> bool {
@@ -204,16 +206,16 @@ impl Selection {
         is_matched && !self.exclude.matches(name)
     }
 
-    pub(crate) fn names(&self, name: &str) -> bool {
-        self.named.iter().any(|scope| scope.has(name))
+    pub(crate) fn spells_out(&self, name: &str) -> bool {
+        self.named.iter().any(|scope| scope.contains(name))
     }
 
     /// Why a topic is left out although the patterns match it, unless nobody would expect it.
-    pub(crate) fn refusal(&self, name: &str) -> Option<&'static str> {
+    pub(crate) fn reason_left_out(&self, name: &str) -> Option<&'static str> {
         if !self.matches(name) || self.has_topic(name) {
             None
-        } else if is_own_affair(name) {
-            self.names(name)
+        } else if is_cluster_internal(name) {
+            self.spells_out(name)
                 .then_some("it holds the source's own state")
         } else {
             Some("a name with two underscores in front must be spelled out in --topics")
@@ -222,13 +224,13 @@ impl Selection {
 }
 
 /// Whether a cluster keeps state in this topic that is of no use as records in another.
-pub(crate) fn is_own_affair(name: &str) -> bool {
+pub(crate) fn is_cluster_internal(name: &str) -> bool {
     is_query_state(name)
         || InternalTopic::named(name).is_some_and(|one| one != InternalTopic::SCHEMAS)
 }
 
 /// Whether the topic has the schemas of the cluster or of a tenant.
-pub(crate) fn holds_schemas(name: &str) -> bool {
+pub(crate) fn is_schemas_topic(name: &str) -> bool {
     InternalTopic::named(name) == Some(InternalTopic::SCHEMAS)
 }
 
@@ -237,10 +239,10 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
 }
 
 /// Whether the records of a topic may name the schemas in this other one.
-pub(crate) fn uses_schemas(topic: &str, schemas: &str) -> bool {
+pub(crate) fn may_use_schemas(topic: &str, schemas: &str) -> bool {
     tenant_of(topic) == tenant_of(schemas)
         && topic != schemas
-        && !is_own_affair(topic)
+        && !is_cluster_internal(topic)
         && !topic.starts_with("__")
 }
 

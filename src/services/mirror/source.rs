@@ -11,7 +11,7 @@ use streambus_telemetry::MirrorMetrics;
 
 use crate::error::{MirrorError, Result};
 use crate::link::ActiveLink;
-use crate::requests::id_for_all_tenants;
+use crate::requests::all_tenants_client_id;
 use crate::settings::LinkSettings;
 
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const BREAKER: BreakerSettings = BreakerSettings {
 pub(crate) fn client_config(sees_tenants: bool) -> ClientConfig {
     let mut config = ClientConfig {
         client_id: if sees_tenants {
-            id_for_all_tenants()
+            all_tenants_client_id()
         } else {
             "streambus-mirror".to_owned()
         },
@@ -61,7 +61,7 @@ pub(crate) fn connect(settings: &LinkSettings, security: &Security) -> Result<Cl
 }
 
 /// One thread's way to the source.
-pub(crate) struct Source {
+pub(crate) struct SourceClient {
     settings: LinkSettings,
     security: Security,
     client: Option<Client>,
@@ -71,9 +71,9 @@ pub(crate) struct Source {
     last_failure: String,
 }
 
-impl Source {
-    pub(crate) fn new(address: String, link: &ActiveLink) -> Source {
-        Source {
+impl SourceClient {
+    pub(crate) fn new(address: String, link: &ActiveLink) -> SourceClient {
+        SourceClient {
             settings: LinkSettings {
                 source: address,
                 ..link.settings.clone()
@@ -88,7 +88,10 @@ impl Source {
     }
 
     /// Runs requests. While the breaker is open, it repeats the last failure at once.
-    pub(crate) fn ask<T>(&mut self, requests: impl FnOnce(&mut Client) -> Result<T>) -> Result<T> {
+    pub(crate) fn request<T>(
+        &mut self,
+        requests: impl FnOnce(&mut Client) -> Result<T>,
+    ) -> Result<T> {
         if !self.breaker.admits(BREAKER, self.began.elapsed()) {
             return Err(MirrorError::Conflict(self.last_failure.clone()));
         }

@@ -54,9 +54,12 @@ pub(crate) struct LinkStatus {
 
 impl LinkStatus {
     /// The time to which a failover would take back the transactions of a topic, if it has any.
-    pub(crate) fn rewound_ms(&self, topic: &MirroredTopic) -> Option<i64> {
-        let whole = self.cut.as_ref().filter(|cut| cut.of(topic).is_some())?;
-        let newest = self.next_cut.as_ref().unwrap_or(whole).of(topic)?;
+    pub(crate) fn rewind_time_ms(&self, topic: &MirroredTopic) -> Option<i64> {
+        let whole = self
+            .cut
+            .as_ref()
+            .filter(|cut| cut.topic_cut(topic).is_some())?;
+        let newest = self.next_cut.as_ref().unwrap_or(whole).topic_cut(topic)?;
         (!newest.transactional.is_empty()).then_some(whole.taken_ms)
     }
 }
@@ -96,20 +99,20 @@ pub(crate) struct TopicStatus {
 
 /// What the first copy of a partition has skipped. Its leader stores this before it goes on.
 #[derive(Debug, Serialize, Deserialize)]
-pub(crate) struct Skip {
+pub(crate) struct SkippedOffsets {
     /// The id of the topic here.
     pub(crate) id: String,
     pub(crate) offsets: Range<i64>,
 }
 
-impl Skip {
+impl SkippedOffsets {
     pub(crate) fn key(link: &str, partition: &TopicPartition) -> String {
         format!("{link}/skipped/{}/{}", partition.topic, partition.index)
     }
 
     /// The skipped offsets of a partition whose topic has this id.
     pub(crate) fn read(client: &mut Client, key: &str, id: &str) -> Result<Option<Range<i64>>> {
-        let own = read::<Skip>(client, key)?.filter(|skip| skip.id == id);
+        let own = read::<SkippedOffsets>(client, key)?.filter(|skip| skip.id == id);
         Ok(own.map(|skip| skip.offsets))
     }
 }
@@ -135,7 +138,7 @@ pub struct JobStatus {
 }
 
 impl JobStatus {
-    pub(crate) fn begun(job: &Job) -> JobStatus {
+    pub(crate) fn started(job: &Job) -> JobStatus {
         JobStatus {
             id: job.id,
             kind: job.kind,
@@ -180,13 +183,13 @@ pub struct TopicVerdict {
     pub notes: Vec<String>,
 }
 
-fn partition() -> TopicPartition {
+fn status_partition() -> TopicPartition {
     TopicPartition::new(STATUS_TOPIC, 0)
 }
 
 /// Whether the node of an in-process client leads the topic, and so follows all links. Creates the
 /// topic if there is none.
-pub(crate) fn is_led_here(client: &mut Client) -> Result<bool> {
+pub(crate) fn leads_status_topic(client: &mut Client) -> Result<bool> {
     if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
         let configs = [
             ("cleanup.policy", "compact"),
@@ -204,7 +207,7 @@ pub(crate) fn is_led_here(client: &mut Client) -> Result<bool> {
         };
         client.ensure_topic(&topic)?;
     }
-    let range = client.log_ranges_at(None, &[partition()], Isolation::ReadUncommitted)?;
+    let range = client.log_ranges_at(None, &[status_partition()], Isolation::ReadUncommitted)?;
     Ok(range.whole().is_ok())
 }
 
@@ -220,7 +223,7 @@ pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Resul
 }
 
 /// Whether the user may not read the topic. It then looks as if no link had a status yet.
-pub(crate) fn is_hidden(client: &mut Client) -> bool {
+pub(crate) fn is_read_denied(client: &mut Client) -> bool {
     let decision = client.check_right(RightQuery {
         operation: AclOperation::Read,
         resource_type: ResourceType::Topic,
@@ -232,7 +235,7 @@ pub(crate) fn is_hidden(client: &mut Client) -> bool {
 }
 
 /// The status of the link that was created at this time.
-pub(crate) fn of_link(
+pub(crate) fn read_link_status(
     client: &mut Client,
     name: &str,
     created_ms: i64,
@@ -248,7 +251,7 @@ pub(crate) fn write(client: &mut Client, key: &str, value: &impl Serialize) -> R
         value: Some(serde_json::json!(value).to_string().as_bytes()),
         headers: &[],
     });
-    client.produce_batch(&partition(), &batch.build(), Acks::All)?;
+    client.produce_batch(&status_partition(), &batch.build(), Acks::All)?;
     Ok(())
 }
 
@@ -275,9 +278,9 @@ mod tests {
         let back = r#"}},"job":null,"groups_ahead":{}"#;
         assert_kept::<LinkStatus>(&[front, back, "}"].concat());
         assert_kept::<LinkStatus>(&[front, of_topic, back, r#","source":["a:1","c"]}"#].concat());
-        assert_kept::<Skip>(r#"{"id":"i","offsets":{"start":1,"end":2}}"#);
+        assert_kept::<SkippedOffsets>(r#"{"id":"i","offsets":{"start":1,"end":2}}"#);
         assert_eq!(
-            Skip::key("dr", &TopicPartition::new("t", 0)),
+            SkippedOffsets::key("dr", &TopicPartition::new("t", 0)),
             "dr/skipped/t/0"
         );
     }

@@ -20,7 +20,7 @@ use streambus_proto::records::{ControlKind, EndTransactionMarker};
 
 use crate::cut::LinkCut;
 use crate::failover::SwitchReport;
-use crate::settings::{holds_schemas, tenant_of};
+use crate::settings::{is_schemas_topic, tenant_of};
 use crate::status::LinkStatus;
 
 /// The search delays only the report: the topics are writable before it.
@@ -29,7 +29,7 @@ const SEARCH_TIME: Duration = Duration::from_secs(10);
 const OFFSETS_MAX: i64 = 200_000;
 const PRODUCERS_MAX: usize = 1_000;
 /// The most names in one note.
-const SHOWN: usize = 10;
+const NAMES_SHOWN_MAX: usize = 10;
 
 /// A producer whose last transactions may be committed in only some of their partitions.
 #[derive(Debug, Clone, Serialize)]
@@ -59,7 +59,7 @@ struct LogEnd {
     /// The records that are newer than the last time up to which the link has everything.
     recent: Range<i64>,
     /// The source's end, as last heard.
-    heard: Option<i64>,
+    source_end: Option<i64>,
     /// Where the failover's cut ends, if it has the topic.
     cut: Option<i64>,
     /// Whether that cut has transactions in the partition.
@@ -71,17 +71,19 @@ struct LogEnd {
 
 impl LogEnd {
     fn lags(&self) -> bool {
-        self.heard.is_none_or(|heard| self.recent.end < heard)
+        self.source_end
+            .is_none_or(|source_end| self.recent.end < source_end)
     }
 
     /// The records that may belong with some that another partition lacks. `lagging` counts the
     /// partitions of its tenant that lag.
-    fn at_risk(&self, lagging: usize) -> Range<i64> {
+    fn records_at_risk(&self, lagging: usize) -> Range<i64> {
         let Range { start, end } = self.recent;
         if lagging > usize::from(self.lags()) {
             start..end
         } else {
-            self.heard.map_or(start, |heard| heard.max(start))..end
+            self.source_end
+                .map_or(start, |source_end| source_end.max(start))..end
         }
     }
 
@@ -95,24 +97,24 @@ impl LogEnd {
             return self.log_start..end;
         }
         match self.cut {
-            None => self.at_risk(lagging.len()),
+            None => self.records_at_risk(lagging.len()),
             Some(cut) if lagging.iter().any(|it| it.cut.is_none()) => start.min(cut)..end,
             Some(cut) if self.is_transactional => cut..end,
             // Its first transaction may have come after the cut.
-            Some(cut) => cut.max(self.at_risk(lagging.len()).start)..end,
+            Some(cut) => cut.max(self.records_at_risk(lagging.len()).start)..end,
         }
     }
 }
 
 #[derive(Default)]
-struct Findings {
+struct RiskSearch {
     commits: BTreeMap<i64, Vec<CommitsAtRisk>>,
     unsearched: Vec<TopicPartition>,
 }
 
-impl Findings {
+impl RiskSearch {
     /// The ends of these topics. A partition that only the source has is an empty one.
-    fn ends(
+    fn collect_log_ends(
         &mut self,
         client: &mut Client,
         (status, cut): (&LinkStatus, Option<&LinkCut>),
@@ -139,7 +141,7 @@ impl Findings {
             let known = status.topics.get(&topic.name).cloned().unwrap_or_default();
             let forks = topic.forks.iter().filter(|_| !topic.state.is_mirror());
             let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).inserted();
-            let cut = cut.and_then(|cut| cut.of(topic));
+            let cut = cut.and_then(|cut| cut.topic_cut(topic));
             let cut = cut.filter(|_| known.stop.is_none());
             let more = known.source_ends.range(topic.partition_count..);
             for index in (0..topic.partition_count).chain(more.map(|(index, _)| *index)) {
@@ -154,7 +156,7 @@ impl Findings {
                     is_transactional: cut.is_some_and(|it| it.transactional.contains_key(&index)),
                     log_start: log.start.0,
                     is_first_copy: known.is_first_copy,
-                    heard: known
+                    source_end: known
                         .source_ends
                         .get(&index)
                         .copied()
@@ -166,7 +168,7 @@ impl Findings {
     }
 
     /// Notes the commits in a range. Returns whether it has seen all of them.
-    fn search(
+    fn search_commits(
         &mut self,
         client: &mut Client,
         (partition, range): (&TopicPartition, Range<i64>),
@@ -187,14 +189,14 @@ impl Findings {
                     (batch.producer_id(), EndTransactionMarker::of_batch(&batch))
                     && marker.kind == ControlKind::Commit
                 {
-                    self.count(producer.0, partition, batch.base_offset().0);
+                    self.record_commit(producer.0, partition, batch.base_offset().0);
                 }
             }
         }
         from == range.start && cursor.left().is_empty()
     }
 
-    fn count(&mut self, producer: i64, partition: &TopicPartition, marker: i64) {
+    fn record_commit(&mut self, producer: i64, partition: &TopicPartition, marker: i64) {
         let all = self.commits.entry(producer).or_default();
         match all.last_mut() {
             Some(last)
@@ -211,14 +213,14 @@ impl Findings {
         }
     }
 
-    fn tell(self, lagging: &[String], report: &mut SwitchReport) {
+    fn add_to_report(self, lagging: &[String], report: &mut SwitchReport) {
         let others = if lagging.is_empty() {
             "its other partitions".to_owned()
         } else {
-            some_of(lagging.iter())
+            abbreviated_list(lagging.iter())
         };
         for (producer_id, committed) in self.commits {
-            let places = some_of(committed.iter().map(|it| {
+            let places = abbreviated_list(committed.iter().map(|it| {
                 format!(
                     "{} in {}-{} from offset {}",
                     it.count, it.topic, it.partition, it.first_marker
@@ -231,15 +233,15 @@ impl Findings {
             });
         }
         if !self.unsearched.is_empty() {
-            let names = some_of(self.unsearched.iter());
+            let names = abbreviated_list(self.unsearched.iter());
             report.notes.push(format!("the search for torn transactions leaves out records of {names}: they are too many, or cannot be read"));
         }
     }
 }
 
-pub(crate) fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
-    let more = names.len().saturating_sub(SHOWN);
-    let shown = names.take(SHOWN).map(|name| name.to_string());
+pub(crate) fn abbreviated_list(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
+    let more = names.len().saturating_sub(NAMES_SHOWN_MAX);
+    let shown = names.take(NAMES_SHOWN_MAX).map(|name| name.to_string());
     let all: Vec<_> = shown
         .chain((more > 0).then(|| format!("{more} more")))
         .collect();
@@ -247,7 +249,7 @@ pub(crate) fn some_of(names: impl ExactSizeIterator<Item = impl ToString>) -> St
 }
 
 /// Adds the risks in these topics of a link to the report of a failover.
-pub(crate) fn name_risks(
+pub(crate) fn add_risks_to_report(
     client: &mut Client,
     (status, cut): (&LinkStatus, Option<&LinkCut>),
     mut topics: Vec<&MirroredTopic>,
@@ -255,13 +257,13 @@ pub(crate) fn name_risks(
 ) {
     // The status forgets the topics of an earlier switch.
     topics.retain(|it| {
-        !holds_schemas(&it.name)
+        !is_schemas_topic(&it.name)
             && (it.state.is_mirror()
                 || status.topics.is_empty()
                 || status.topics.contains_key(&it.name))
     });
-    let mut findings = Findings::default();
-    let ends = findings.ends(client, (status, cut), &topics, report);
+    let mut search = RiskSearch::default();
+    let ends = search.collect_log_ends(client, (status, cut), &topics, report);
     // No transaction reaches across tenants.
     let mut by_tenant: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for end in &ends {
@@ -276,15 +278,17 @@ pub(crate) fn name_risks(
         let lagging: Vec<_> = own.iter().filter(|end| end.lags()).collect();
         for end in own {
             let range = end.commits_at_risk(&lagging);
-            if !range.is_empty() && !findings.search(client, (&end.partition, range), deadline) {
-                findings.unsearched.push(end.partition.clone());
+            if !range.is_empty()
+                && !search.search_commits(client, (&end.partition, range), deadline)
+            {
+                search.unsearched.push(end.partition.clone());
             }
-            if !end.is_transactional && !end.at_risk(lagging.len()).is_empty() {
+            if !end.is_transactional && !end.records_at_risk(lagging.len()).is_empty() {
                 ahead.insert(&*end.partition.topic);
             }
         }
     }
-    let committed = findings.commits.values().flatten();
+    let committed = search.commits.values().flatten();
     let committed: Vec<String> = committed.map(|it| it.topic.clone()).collect();
     ahead.extend(committed.iter().map(String::as_str));
     let lagging = ends
@@ -294,23 +298,23 @@ pub(crate) fn name_risks(
     let open = report.partitions.iter().filter(|one| {
         one.aborted
             .iter()
-            .any(|it| findings.commits.contains_key(&it.producer_id))
+            .any(|it| search.commits.contains_key(&it.producer_id))
     });
     let lacking: BTreeSet<_> = lagging
         .chain(open.map(|one| format!("{}-{}", one.topic, one.partition)))
         .inserted();
     let lacking = Vec::from_iter(lacking);
-    findings.tell(&lacking, report);
+    search.add_to_report(&lacking, report);
     if !report.producers_at_risk.is_empty() {
         report.partitions_at_risk = lacking;
     }
     report
         .notes
-        .extend(positions_ahead(client, Vec::from_iter(ahead)));
+        .extend(positions_ahead_note(client, Vec::from_iter(ahead)));
 }
 
 /// A connector keeps its position in a compacted topic, also without transactions.
-fn positions_ahead(client: &mut Client, mut topics: Vec<&str>) -> Option<String> {
+fn positions_ahead_note(client: &mut Client, mut topics: Vec<&str>) -> Option<String> {
     if let Ok(found) =
         client.impatiently(|client| client.gather_configs(ConfigOwner::Topic, &topics, None))
     {
@@ -321,7 +325,7 @@ fn positions_ahead(client: &mut Client, mut topics: Vec<&str>) -> Option<String>
                 .is_none_or(|it| it.delete_retention_ms().is_some())
         });
     }
-    let names = some_of(topics.iter());
+    let names = abbreviated_list(topics.iter());
     (!topics.is_empty()).then(|| format!("{names} may be ahead of other partitions; if an application keeps its position or state there, as Connect and Streams do, move it back"))
 }
 
@@ -332,7 +336,7 @@ mod tests {
     #[test]
     fn records_are_at_risk_unless_all_other_partitions_have_their_time() {
         // The source's end, the partitions that lag, and how many of ten records are at risk.
-        for (heard, lagging, expected) in [
+        for (source_end, lagging, expected) in [
             (Some(20), 0, 0),
             (Some(20), 1, 10),
             (Some(17), 0, 3),
@@ -343,16 +347,16 @@ mod tests {
             let end = LogEnd {
                 partition: TopicPartition::new("t", 0),
                 recent: 10..20,
-                heard,
+                source_end,
                 cut: None,
                 is_transactional: false,
                 log_start: 0,
                 is_first_copy: false,
             };
             assert_eq!(
-                end.at_risk(lagging).count(),
+                end.records_at_risk(lagging).count(),
                 expected,
-                "{heard:?} {lagging}"
+                "{source_end:?} {lagging}"
             );
         }
     }

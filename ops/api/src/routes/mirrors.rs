@@ -298,7 +298,7 @@ async fn begin(
             timeout: Duration::from_millis(timeout_ms.into()),
         };
         let dry_run = session.dry_run;
-        let job = mirror::begin(client, &name, &request, dry_run)?;
+        let job = mirror::begin_job(client, &name, &request, dry_run)?;
         Ok((
             session.unless_dry(StatusCode::ACCEPTED),
             MirrorJob { dry_run, name, job },

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::Client;
 use streambus_mirror::{
-    Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, check_new, check_source, delete,
-    describe, opens_the_uncovered, pause, preview, put, quotas_to_copy, resume, settings_of,
+    Assessment, LinkSettings, LinkSpec, LinkState, SourceSecurity, allows_everyone_without_acls,
+    check_new, check_source, delete, describe, pause, preview, put, quotas_to_copy, resume,
+    settings_of,
 };
 use streambus_operations::preview::Preview;
 use streambus_settings::units::{bytes, parse_size};
@@ -330,7 +331,7 @@ impl UpdateLink {
         settings.deletions = self.deletions.unwrap_or(settings.deletions);
         let had_acls = settings.acls;
         settings.choose_acls(self.acls, self.all_acls)?;
-        if had_acls && !settings.acls && opens_the_uncovered(client).unwrap_or(false) {
+        if had_acls && !settings.acls && allows_everyone_without_acls(client).unwrap_or(false) {
             eprintln!("warning: the link's new topics get no ACLs, so they are open to everybody");
         }
         settings.bytes_per_second = self

@@ -9,8 +9,8 @@ use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Failback, Failover, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec,
-    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin, describe,
-    job_status, promotion, settings_of, unfreeze,
+    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job, describe, job_status,
+    promotion, settings_of, unfreeze,
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
@@ -247,7 +247,7 @@ impl VerifyLink {
             topics: self.topics.as_deref(),
             timeout: Duration::ZERO,
         };
-        let id = begin(client, &self.name, &request, false)?.unwrap_or_default();
+        let id = begin_job(client, &self.name, &request, false)?.unwrap_or_default();
         let job = await_job(client, &self.name, id)?;
         let rows = job.topics.iter().map(|topic| {
             let compared = format!("{} {}", topic.compared, topic.unit);
@@ -339,7 +339,8 @@ impl PromoteLink {
                 plain(&link.error.unwrap_or_default())
             )));
         }
-        if let Some(id) = begin(client, name, &request, self.dry_run)?.filter(|_| !self.dry_run) {
+        if let Some(id) = begin_job(client, name, &request, self.dry_run)?.filter(|_| !self.dry_run)
+        {
             succeeded(&await_job(client, name, id)?).inspect_err(|_| tell(&link.notes, &[]))?;
         }
         let all = promotion(client, name, request.topics)?;

@@ -14,7 +14,7 @@ use crate::error::{MirrorError, Result};
 use crate::settings::tenant_of;
 
 /// The groups that have committed an offset beyond a cut, each with the cuts of these partitions.
-pub(crate) fn beyond(
+pub(crate) fn find_beyond_cuts(
     local: &mut Client,
     tenant: Option<&str>,
     cuts: &Offsets,
@@ -36,7 +36,7 @@ pub(crate) fn beyond(
     for group in groups {
         let mut back = cuts.clone();
         if is_share_group(&group.kind) {
-            let topics = cut_progress(local, &group.id, &cuts)?;
+            let topics = truncated_share_progress(local, &group.id, &cuts)?;
             back.retain(|one, _| {
                 topics
                     .get(&*one.topic)
@@ -54,7 +54,7 @@ pub(crate) fn beyond(
 }
 
 /// The progress of a share group up to the cuts, in the partitions where it goes beyond them.
-fn cut_progress(
+fn truncated_share_progress(
     local: &mut Client,
     group: &str,
     cuts: &Offsets,
@@ -87,7 +87,7 @@ pub(crate) fn move_back(
     let began = Instant::now();
     loop {
         let outcome = if is_share {
-            cut_progress(local, group, cuts)
+            truncated_share_progress(local, group, cuts)
                 .and_then(|cut| local.import_share_progress(group, &cut))
         } else {
             local.seek_group(group, cuts)

@@ -11,16 +11,18 @@ use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_settings::units::count;
 
-use super::{Return, Tail, groups, left_out, naming_returns, returns};
+use super::{
+    FailbackTopic, Tail, find_failback_topics, groups, name_taken_over_topics, topics_left_out,
+};
 use crate::error::{MirrorError, Result};
 use crate::operations::{LinkSpec, put};
-use crate::options::{LinkOptions, edit, find, latest};
-use crate::requests::{across_tenants, full_name, now_ms, within_tenant};
-use crate::settings::{Selection, holds_schemas, tenant_of, uses_schemas};
+use crate::options::{LinkOptions, edit_link_options, find_link, latest_mirrors};
+use crate::requests::{all_tenants_client, now_ms, qualified_name, tenant_client};
+use crate::settings::{LinkSelection, is_schemas_topic, may_use_schemas, tenant_of};
 use crate::tail_file::RecordLine;
 
 /// Longer than an election, on either side.
-const PATIENCE: Duration = Duration::from_secs(30);
+const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Pauses the stored queries that use a topic which loses records, and reports on the others. It
 /// gets each topic that becomes a mirror, and whether it loses any.
@@ -59,46 +61,46 @@ impl Failback<'_> {
         let settings = &spec.settings;
         let security = spec.security.clone().unwrap_or_default();
         settings.check(name)?;
-        let client = &mut across_tenants(client)?;
-        let mut other = crate::source::connect(settings, &security.for_client()?)?;
-        for side in [&mut *client, &mut other] {
-            side.set_patience(PATIENCE);
+        let client = &mut all_tenants_client(client)?;
+        let mut new_source = crate::source::connect(settings, &security.client_security()?)?;
+        for side in [&mut *client, &mut new_source] {
+            side.set_patience(RETRY_TIMEOUT);
         }
         let spec = &LinkSpec {
-            settings: naming_returns(settings, client, &mut other)?,
+            settings: name_taken_over_topics(settings, client, &mut new_source)?,
             security: spec.security.clone(),
             is_paused: spec.is_paused,
         };
         let selection = spec.settings.selection()?;
-        let topics = returns(client, &mut other, (name, &selection))?;
+        let topics = find_failback_topics(client, &mut new_source, (name, &selection))?;
         if topics.is_empty() {
             return Err(MirrorError::Conflict(format!(
                 "{} has taken over no topic from this cluster; run failback on the old source, with the new one as --source",
                 settings.source
             )));
         }
-        for topic in left_out(client, &selection, &topics)? {
+        for topic in topics_left_out(client, &selection, &topics)? {
             (self.note)(&format!(
                 "topic {topic} stays as it is, and is no mirror: {} has not taken it over from this cluster",
                 settings.source
             ));
         }
-        self.check_neighbours(client, &mut other, &selection, &topics)?;
+        self.check_remaining_topics(client, &mut new_source, &selection, &topics)?;
         put(client, name, spec, self.dry_run)?;
-        self.turn(client, &mut other, &topics, tails)?;
+        self.convert_to_mirrors(client, &mut new_source, &topics, tails)?;
         Ok(topics.len())
     }
 
     /// Looks at what stays writable here: the topics of tenants, and those that share a registry.
-    fn check_neighbours(
+    fn check_remaining_topics(
         &self,
         client: &mut Client,
-        other: &mut Client,
-        selection: &Selection,
-        topics: &[Return],
+        new_source: &mut Client,
+        selection: &LinkSelection,
+        topics: &[FailbackTopic],
     ) -> Result<()> {
         let view = client.metadata(None)?;
-        let theirs = latest(other, false)?;
+        let theirs = latest_mirrors(new_source, false)?;
         let tenants: BTreeSet<_> = view
             .topics
             .iter()
@@ -114,12 +116,12 @@ impl Failback<'_> {
         }
         for schemas in topics
             .iter()
-            .filter(|it| holds_schemas(&it.own.name) && !it.is_cut)
+            .filter(|it| is_schemas_topic(&it.own.name) && !it.is_cut)
         {
             let name = &*schemas.own.name;
-            let link = find(&theirs, &schemas.other.source.link);
+            let link = find_link(&theirs, &schemas.successor.source.link);
             let earlier = link
-                .and_then(LinkOptions::of)
+                .and_then(LinkOptions::from_link)
                 .and_then(|it| it.settings.selection())
                 .ok();
             let was_selected = |topic: &str| {
@@ -129,13 +131,13 @@ impl Failback<'_> {
                 )
             };
             let Some(user) = view.topics.iter().map(|it| &*it.name).find(|it| {
-                uses_schemas(it, name) && !(selection.has_topic(it) && was_selected(it))
+                may_use_schemas(it, name) && !(selection.has_topic(it) && was_selected(it))
             }) else {
                 continue;
             };
-            if !selection.names(name)
+            if !selection.spells_out(name)
                 && schemas
-                    .tails(client, other)?
+                    .find_tails(client, new_source)?
                     .iter()
                     .any(Tail::loses_records)
             {
@@ -150,14 +152,14 @@ impl Failback<'_> {
         Ok(())
     }
 
-    fn turn(
+    fn convert_to_mirrors(
         &self,
         client: &mut Client,
-        other: &mut Client,
-        topics: &[Return],
+        new_source: &mut Client,
+        topics: &[FailbackTopic],
         all: &mut Vec<Tail>,
     ) -> Result<()> {
-        let left = || topics.iter().filter(|topic| !topic.is_cut);
+        let uncut = || topics.iter().filter(|topic| !topic.is_cut);
         let earlier = topics.iter().filter(|topic| topic.is_cut).count();
         if earlier > 0 {
             (self.note)(&format!(
@@ -167,11 +169,14 @@ impl Failback<'_> {
             ));
         }
         if self.dry_run {
-            left()
-                .try_for_each(|topic| topic.tails(client, other).map(|tails| all.extend(tails)))?;
+            uncut().try_for_each(|topic| {
+                topic
+                    .find_tails(client, new_source)
+                    .map(|tails| all.extend(tails))
+            })?;
             return self.move_readers(client, all);
         }
-        edit(client, self.name, |options, _| {
+        edit_link_options(client, self.name, |options, _| {
             // What the link saw before its switch no longer holds.
             if options.ending.is_some() {
                 (options.created_ms, options.job, options.inherits_topics) =
@@ -181,27 +186,27 @@ impl Failback<'_> {
             options.is_paused &= options.ending.take().is_none();
             Ok(())
         })?;
-        left().try_for_each(|topic| topic.freeze(client))?;
-        let mut places = Vec::new();
-        for topic in left() {
-            topic.await_rest(client, self.timeout)?;
-            let mut tails = topic.tails(client, other)?;
-            topic.save((client, other), &mut tails, self)?;
-            places.push(all.len()..all.len() + tails.len());
+        uncut().try_for_each(|topic| topic.freeze(client))?;
+        let mut tail_ranges = Vec::new();
+        for topic in uncut() {
+            topic.await_transactions_end(client, self.timeout)?;
+            let mut tails = topic.find_tails(client, new_source)?;
+            topic.save_tails((client, new_source), &mut tails, self)?;
+            tail_ranges.push(all.len()..all.len() + tails.len());
             all.extend(tails);
         }
         // Before the cuts, because a second run no longer knows them.
         self.move_readers(client, all)?;
-        for (topic, place) in left().zip(places) {
-            self.cut(client, topic, &all[place])?;
+        for (topic, range) in uncut().zip(tail_ranges) {
+            self.cut_topic(client, topic, &all[range])?;
         }
         Ok(topics
             .iter()
             .try_for_each(|topic| client.settle_mirror(&topic.own.name).map(drop))?)
     }
 
-    fn cut(&self, client: &mut Client, topic: &Return, tails: &[Tail]) -> Result<()> {
-        if holds_schemas(&topic.own.name)
+    fn cut_topic(&self, client: &mut Client, topic: &FailbackTopic, tails: &[Tail]) -> Result<()> {
+        if is_schemas_topic(&topic.own.name)
             && tails.iter().any(|tail| tail.anew || tail.loses_records())
         {
             match topic.recreate(client) {
@@ -249,13 +254,13 @@ impl Failback<'_> {
             .inserted::<BTreeSet<_>>()
         {
             let client = match tenant {
-                Some(id) => &mut within_tenant(client, id)?,
+                Some(id) => &mut tenant_client(client, id)?,
                 None => &mut *client,
             };
-            for (group, cuts) in groups::beyond(client, tenant, &ends)? {
+            for (group, cuts) in groups::find_beyond_cuts(client, tenant, &ends)? {
                 (self.note)(&format!(
                     "group {:?} has read beyond the cut in {}; it moves back once it has no members here",
-                    full_name(tenant, &group.id),
+                    qualified_name(tenant, &group.id),
                     count(cuts.len() as u64, "partition")
                 ));
                 if !self.dry_run {

@@ -18,14 +18,14 @@ use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::MARK;
 use streambus_rules::access::AclIndex;
 
-use super::Follower;
-use crate::assessment::opens_the_uncovered;
+use super::LinkFollower;
+use crate::assessment::allows_everyone_without_acls;
 use crate::error::Result;
-use crate::follow::acls::narrow::{Coverage, scope_of, with_scope, within};
-use crate::options::{latest, topics_of};
+use crate::follow::acls::narrow::{Coverage, names_within, scope_of, with_scope};
+use crate::options::{latest_mirrors, topics_of_link};
 use crate::pattern::scopes;
-use crate::requests::full_name;
-use crate::settings::{SCHEMAS_TOPIC, holds_schemas, tenant_of};
+use crate::requests::qualified_name;
+use crate::settings::{SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 use crate::{identity, status};
 
 const KINDS: [ResourceType; 4] = [
@@ -41,9 +41,9 @@ pub(super) type KnownNames =
     BTreeMap<(Option<String>, ResourceType), (BTreeSet<String>, BTreeSet<String>)>;
 
 /// The ACLs of one tenant on both sides.
-struct AclSides {
-    theirs: BTreeSet<Acl>,
-    ours: BTreeSet<Acl>,
+struct TenantAcls {
+    source_acls: BTreeSet<Acl>,
+    local_acls: BTreeSet<Acl>,
     /// The keys of those that the link has made.
     copied: BTreeSet<String>,
     /// The keys of those that it has copied as they are. Release 0.2 knows only this list, and what
@@ -52,7 +52,7 @@ struct AclSides {
 }
 
 /// Names an ACL in the list of those that the link has copied.
-fn key(acl: &Acl) -> String {
+fn acl_key(acl: &Acl) -> String {
     let kinds = [
         acl.resource_type.code(),
         acl.pattern.code(),
@@ -62,22 +62,22 @@ fn key(acl: &Acl) -> String {
     serde_json::json!([kinds, acl.name, acl.principal, acl.host]).to_string()
 }
 
-impl AclSides {
+impl TenantAcls {
     /// Whether release 0.2 has copied it. Clients may rely on it, so it stays until it is revoked.
-    fn is_inherited(&self, acl: &Acl) -> bool {
-        self.theirs.contains(acl)
-            && self.verbatim.contains(&key(acl))
-            && !self.copied.contains(&key(acl))
+    fn is_copied_by_release_0_2(&self, acl: &Acl) -> bool {
+        self.source_acls.contains(acl)
+            && self.verbatim.contains(&acl_key(acl))
+            && !self.copied.contains(&acl_key(acl))
     }
 
-    fn is_of_link(&self, acl: &Acl) -> bool {
-        self.copied.contains(&key(acl)) || self.verbatim.contains(&key(acl))
+    fn is_copied_by_link(&self, acl: &Acl) -> bool {
+        self.copied.contains(&acl_key(acl)) || self.verbatim.contains(&acl_key(acl))
     }
 
     /// All ACLs of the source that this cluster takes.
-    fn unchanged(&self, topics: &Coverage, notes: &mut Vec<String>) -> BTreeSet<Acl> {
+    fn wanted_unchanged(&self, topics: &Coverage, notes: &mut Vec<String>) -> BTreeSet<Acl> {
         let mut wanted = BTreeSet::new();
-        for acl in &self.theirs {
+        for acl in &self.source_acls {
             if let Err(why) = acl.check() {
                 notes.push(format!("the ACL to {acl} is left out: {why}"));
                 continue;
@@ -85,7 +85,7 @@ impl AclSides {
             if acl.resource_type == ResourceType::Cluster {
                 notes.push(format!("the ACL to {acl} holds for this cluster too"));
             } else if acl.resource_type == ResourceType::Topic
-                && let Some(own) = within(&topics.foreign, &scope_of(acl)).next()
+                && let Some(own) = names_within(&topics.local_only, &scope_of(acl)).next()
             {
                 notes.push(format!(
                     "the ACL to {acl} also reaches this cluster's own topics, such as {own}"
@@ -94,15 +94,15 @@ impl AclSides {
             wanted.insert(acl.clone());
         }
         let own = self
-            .ours
-            .difference(&self.theirs)
-            .filter(|acl| !self.is_of_link(acl));
+            .local_acls
+            .difference(&self.source_acls)
+            .filter(|acl| !self.is_copied_by_link(acl));
         notes.extend(own.map(|acl| format!("the ACL to {acl} exists only here")));
         wanted
     }
 
     /// The ACLs of one kind that the link should have here.
-    fn wanted(
+    fn wanted_of_kind(
         &self,
         kind: ResourceType,
         coverage: &Coverage,
@@ -111,10 +111,14 @@ impl AclSides {
         let mut wanted = BTreeSet::new();
         let mut allowed = BTreeSet::new();
         let mut outside = 0;
-        let ours = || self.ours.iter().filter(|acl| acl.resource_type == kind);
+        let local_acls = || {
+            self.local_acls
+                .iter()
+                .filter(|acl| acl.resource_type == kind)
+        };
         for permission in [Permission::Allow, Permission::Deny] {
             for acl in self
-                .theirs
+                .source_acls
                 .iter()
                 .filter(|acl| (acl.resource_type, acl.permission) == (kind, permission))
             {
@@ -128,7 +132,7 @@ impl AclSides {
                     wanted.insert(acl.clone());
                     continue;
                 }
-                if narrowed.lacks_future {
+                if narrowed.omits_future_names {
                     notes.push(format!("the ACL to {acl} cannot be narrowed to the link's pattern: it holds for the names that the link has ({count}), and for none that come after a switch; --all-acls copies it unchanged"));
                 } else if count > 0 {
                     notes.push(format!(
@@ -147,8 +151,10 @@ impl AclSides {
             }
             allowed = wanted.iter().map(scope_of).collect();
             allowed.extend(
-                ours()
-                    .filter(|acl| acl.permission == permission && self.is_inherited(acl))
+                local_acls()
+                    .filter(|acl| {
+                        acl.permission == permission && self.is_copied_by_release_0_2(acl)
+                    })
                     .map(scope_of),
             );
         }
@@ -158,12 +164,14 @@ impl AclSides {
                 kind.as_str()
             )
         }));
-        for acl in ours().filter(|acl| !wanted.contains(acl)) {
-            if self.is_inherited(acl) {
+        for acl in local_acls().filter(|acl| !wanted.contains(acl)) {
+            if self.is_copied_by_release_0_2(acl) {
                 notes.push(format!("the ACL to {acl} was copied earlier, and reaches beyond the link; `streambus acl delete` removes it"));
-            } else if !self.is_of_link(acl)
-                && !self.theirs.contains(acl)
-                && within(&coverage.present, &scope_of(acl)).next().is_some()
+            } else if !self.is_copied_by_link(acl)
+                && !self.source_acls.contains(acl)
+                && names_within(&coverage.mirrored, &scope_of(acl))
+                    .next()
+                    .is_some()
             {
                 notes.push(format!(
                     "the ACL to {acl} exists only here, and applies to what the link copies"
@@ -174,7 +182,7 @@ impl AclSides {
     }
 }
 
-impl Follower {
+impl LinkFollower {
     /// Returns notes. The ACLs of a tenant follow with the tenant.
     pub(super) fn follow_acls(&mut self, view: &ClusterView) -> Result<Vec<String>> {
         let mut tenants = self.all_tenants();
@@ -183,8 +191,8 @@ impl Follower {
             return Ok(Vec::new());
         }
         let local = self.local.client()?;
-        let mirrors = latest(local, false)?;
-        let mut foreign: BTreeSet<String> = local
+        let mirrors = latest_mirrors(local, false)?;
+        let mut local_only: BTreeSet<String> = local
             .metadata(None)?
             .topics
             .iter()
@@ -194,21 +202,22 @@ impl Follower {
             .topics
             .iter()
             .map(|it| it.name.to_string())
-            .filter(|name| self.link.selection.has_topic(name) && !foreign.contains(name));
-        let present: BTreeSet<String> = coming
+            .filter(|name| self.link.selection.has_topic(name) && !local_only.contains(name));
+        let mirrored: BTreeSet<String> = coming
             .chain(
-                topics_of(&mirrors, &self.link.name)
+                topics_of_link(&mirrors, &self.link.name)
                     .iter()
                     .map(|it| it.name.clone()),
             )
             .inserted();
-        foreign.retain(|name| {
-            !present.contains(name) && (holds_schemas(name) || InternalTopic::named(name).is_none())
+        local_only.retain(|name| {
+            !mirrored.contains(name)
+                && (is_schemas_topic(name) || InternalTopic::named(name).is_none())
         });
         let mut notes = Vec::new();
         let mut outcome = Ok(());
         for tenant in tenants.iter().map(Option::as_deref) {
-            let prefix = full_name(tenant, "");
+            let prefix = qualified_name(tenant, "");
             let own = |all: &BTreeSet<String>| {
                 all.iter()
                     .filter(|name| tenant_of(name) == tenant)
@@ -218,8 +227,8 @@ impl Follower {
             let mut topics = Coverage {
                 selected: scopes(".*"),
                 excluded: Vec::new(),
-                present: own(&present),
-                foreign: own(&foreign),
+                mirrored: own(&mirrored),
+                local_only: own(&local_only),
             };
             if tenant.is_none() {
                 topics.selected = scopes(&self.link.settings.topics);
@@ -245,18 +254,18 @@ impl Follower {
         topics: &Coverage,
     ) -> Result<Vec<String>> {
         let records = ["narrowed-acls", "acls"]
-            .map(|list| format!("{}/{}", self.link.name, full_name(tenant, list)));
-        let (source, local) = self.visit(tenant)?;
-        let theirs = match source.describe_acls(&AclFilter::default()) {
+            .map(|list| format!("{}/{}", self.link.name, qualified_name(tenant, list)));
+        let (source, local) = self.clients_for(tenant)?;
+        let source_acls = match source.describe_acls(&AclFilter::default()) {
             Err(error) if tenant.is_some() && error.code() == Some(ErrorCode::SecurityDisabled) => {
                 return Ok(Vec::new());
             }
-            theirs => theirs?,
+            source_acls => source_acls?,
         };
-        identity::confirm(source, view)?;
-        let sides = AclSides {
-            theirs: theirs.into_iter().collect(),
-            ours: local
+        identity::confirm_same_cluster(source, view)?;
+        let acls = TenantAcls {
+            source_acls: source_acls.into_iter().collect(),
+            local_acls: local
                 .describe_acls(&AclFilter::default())?
                 .into_iter()
                 .collect(),
@@ -265,9 +274,16 @@ impl Follower {
         };
         // A cluster whose id is configured keeps it when it starts empty.
         if tenant.is_none()
-            && !sides.theirs.iter().any(|acl| sides.is_of_link(acl))
-            && sides.ours.iter().any(|acl| sides.is_of_link(acl))
-            && let Some(lost) = lost_topic(&self.link.topics(), view, sides.theirs.is_empty())
+            && !acls
+                .source_acls
+                .iter()
+                .any(|acl| acls.is_copied_by_link(acl))
+            && acls
+                .local_acls
+                .iter()
+                .any(|acl| acls.is_copied_by_link(acl))
+            && let Some(lost) =
+                topic_lost_at_source(&self.link.topics(), view, acls.source_acls.is_empty())
         {
             return Ok(vec![format!(
                 "the copied ACLs stay: the source has none of them, and has lost topic {lost}, so it may have started empty; they go once that topic is deleted or switched here"
@@ -275,36 +291,37 @@ impl Follower {
         }
         let mut notes = Vec::new();
         let mut wanted = if self.link.settings.all_acls {
-            sides.unchanged(topics, &mut notes)
+            acls.wanted_unchanged(topics, &mut notes)
         } else {
-            self.narrowed(tenant, &sides, topics, &mut notes)?
+            self.wanted_narrowed(tenant, &acls, topics, &mut notes)?
         };
         if tenant.is_none() {
-            self.spare(&sides, topics, &mut wanted, &mut notes)?;
+            self.keep_needed_acls(&acls, topics, &mut wanted, &mut notes)?;
         }
-        self.make_acls(tenant, &sides, &wanted, &records)?;
+        self.apply_acls(tenant, &acls, &wanted, &records)?;
         Ok(notes)
     }
 
     /// Keeps the revoked ACLs that a topic needs here. A topic that has moved keeps those with its
     /// name. Where a topic without ACLs is open, each one keeps its last.
-    fn spare(
+    fn keep_needed_acls(
         &mut self,
-        sides: &AclSides,
+        acls: &TenantAcls,
         topics: &Coverage,
         wanted: &mut BTreeSet<Acl>,
         notes: &mut Vec<String>,
     ) -> Result<()> {
         let of_topics = || {
-            sides
-                .ours
+            acls.local_acls
                 .iter()
                 .filter(|acl| acl.resource_type == ResourceType::Topic)
         };
-        let goes = |acl: &Acl, wanted: &BTreeSet<Acl>| {
-            sides.is_of_link(acl) && !sides.is_inherited(acl) && !wanted.contains(acl)
+        let is_revoked = |acl: &Acl, wanted: &BTreeSet<Acl>| {
+            acls.is_copied_by_link(acl)
+                && !acls.is_copied_by_release_0_2(acl)
+                && !wanted.contains(acl)
         };
-        let mut revoked: Vec<&Acl> = of_topics().filter(|acl| goes(acl, wanted)).collect();
+        let mut revoked: Vec<&Acl> = of_topics().filter(|acl| is_revoked(acl, wanted)).collect();
         let all = self.link.topics();
         let moved: BTreeSet<_> = all
             .iter()
@@ -314,18 +331,18 @@ impl Follower {
         let has_moved =
             |acl: &mut &Acl| acl.pattern == PatternType::Literal && moved.contains(&acl.name);
         wanted.extend(revoked.extract_if(.., has_moved).cloned());
-        if revoked.is_empty() || !opens_the_uncovered(self.local.client()?)? {
+        if revoked.is_empty() || !allows_everyone_without_acls(self.local.client()?)? {
             return Ok(());
         }
         let mut staying = AclIndex::default();
-        let own = of_topics().filter(|acl| !goes(acl, wanted));
+        let own = of_topics().filter(|acl| !is_revoked(acl, wanted));
         own.for_each(|acl| staying.insert(acl));
         for acl in &*wanted {
             staying.insert(acl);
         }
         for acl in revoked {
             let scope = scope_of(acl);
-            let mut covered = within(&topics.present, &scope);
+            let mut covered = names_within(&topics.mirrored, &scope);
             if let Some(name) = covered.find(|name| !staying.covers((ResourceType::Topic, name))) {
                 notes.push(format!("the ACL to {acl} stays, because topic {name} would be open to everybody without it; `streambus acl delete` removes it"));
                 wanted.insert(acl.clone());
@@ -335,16 +352,16 @@ impl Follower {
     }
 
     /// The ACLs of the source, as far as the link covers their resources.
-    fn narrowed(
+    fn wanted_narrowed(
         &mut self,
         tenant: Option<&str>,
-        sides: &AclSides,
+        acls: &TenantAcls,
         topics: &Coverage,
         notes: &mut Vec<String>,
     ) -> Result<BTreeSet<Acl>> {
         // The source does not choose our admins. Within a tenant, "cluster" means the tenant.
-        let mut wanted: BTreeSet<Acl> = sides
-            .theirs
+        let mut wanted: BTreeSet<Acl> = acls
+            .source_acls
             .iter()
             .filter(|acl| !KINDS.contains(&acl.resource_type))
             .cloned()
@@ -352,17 +369,16 @@ impl Follower {
         if tenant.is_none() {
             notes.extend(
                 std::mem::take(&mut wanted)
-                    .difference(&sides.ours)
+                    .difference(&acls.local_acls)
                     .map(|acl| {
                         format!("the ACL to {acl} is left out: each cluster has its own admins")
                     }),
             );
         }
         for kind in KINDS.into_iter().filter(|kind| {
-            sides
-                .theirs
+            acls.source_acls
                 .iter()
-                .chain(&sides.ours)
+                .chain(&acls.local_acls)
                 .any(|acl| acl.resource_type == *kind)
         }) {
             let coverage = if kind == ResourceType::Topic {
@@ -370,38 +386,38 @@ impl Follower {
             } else {
                 &self.coverage(tenant, kind, topics)?
             };
-            wanted.append(&mut sides.wanted(kind, coverage, notes));
+            wanted.append(&mut acls.wanted_of_kind(kind, coverage, notes));
         }
         Ok(wanted)
     }
 
     /// `records` has the keys of the two lists in the status topic.
-    fn make_acls(
+    fn apply_acls(
         &mut self,
         tenant: Option<&str>,
-        sides: &AclSides,
+        acls: &TenantAcls,
         wanted: &BTreeSet<Acl>,
         records: &[String; 2],
     ) -> Result<()> {
-        let new: Vec<&Acl> = wanted.difference(&sides.ours).collect();
-        let (inherited, made): (Vec<_>, Vec<_>) = sides
-            .ours
+        let new: Vec<&Acl> = wanted.difference(&acls.local_acls).collect();
+        let (inherited, made): (Vec<_>, Vec<_>) = acls
+            .local_acls
             .iter()
-            .filter(|acl| sides.is_of_link(acl))
-            .partition(|acl| sides.is_inherited(acl));
+            .filter(|acl| acls.is_copied_by_link(acl))
+            .partition(|acl| acls.is_copied_by_release_0_2(acl));
         // The lists come first. After a crash they may name an ACL too many, but never one too few.
-        let copied: BTreeSet<_> = made.iter().chain(&new).copied().map(key).inserted();
+        let copied: BTreeSet<_> = made.iter().chain(&new).copied().map(acl_key).inserted();
         let verbatim = made
             .iter()
             .chain(&new)
             .chain(&inherited)
             .copied()
-            .filter(|acl| sides.theirs.contains(acl))
-            .map(key)
+            .filter(|acl| acls.source_acls.contains(acl))
+            .map(acl_key)
             .collect();
         for (record, after, before) in [
-            (&records[0], copied, &sides.copied),
-            (&records[1], verbatim, &sides.verbatim),
+            (&records[0], copied, &acls.copied),
+            (&records[1], verbatim, &acls.verbatim),
         ] {
             if after != *before {
                 status::write(self.local.client()?, record, &after)?;
@@ -411,7 +427,7 @@ impl Follower {
             .into_iter()
             .filter(|acl| !wanted.contains(acl))
             .collect();
-        exchange(self.visit(tenant)?.1, &new, &revoked)
+        replace_acls(self.clients_for(tenant)?.1, &new, &revoked)
     }
 
     fn coverage(
@@ -427,30 +443,32 @@ impl Follower {
         };
         if kind == ResourceType::Subject {
             // A registry is the source's as a whole, or not at all.
-            if topics.foreign.contains(SCHEMAS_TOPIC)
-                || !link.selection.has_topic(&full_name(tenant, SCHEMAS_TOPIC))
+            if topics.local_only.contains(SCHEMAS_TOPIC)
+                || !link
+                    .selection
+                    .has_topic(&qualified_name(tenant, SCHEMAS_TOPIC))
             {
                 coverage.selected.clear();
             }
             return Ok(coverage);
         }
         let known = (tenant.map(str::to_owned), kind);
-        let (source, local) = self.visit(tenant)?;
+        let (source, local) = self.clients_for(tenant)?;
         // Without topics of its own, this cluster has an idle name only as a copy or from a test.
-        let listed = names(source, kind, true).and_then(|theirs| {
-            let own = &names(local, kind, !topics.foreign.is_empty())? - &theirs;
-            Ok((theirs, own))
+        let listed = list_names(source, kind, true).and_then(|source_acls| {
+            let own = &list_names(local, kind, !topics.local_only.is_empty())? - &source_acls;
+            Ok((source_acls, own))
         });
         match listed {
-            Err(_) if self.names.contains_key(&known) => {}
-            listed => drop(self.names.insert(known.clone(), listed?)),
+            Err(_) if self.resource_names.contains_key(&known) => {}
+            listed => drop(self.resource_names.insert(known.clone(), listed?)),
         }
-        (coverage.present, coverage.foreign) = self.names[&known].clone();
+        (coverage.mirrored, coverage.local_only) = self.resource_names[&known].clone();
         if kind == ResourceType::Group && tenant.is_none() {
             coverage.selected = scopes(&link.settings.groups);
-            coverage.foreign.extend(
+            coverage.local_only.extend(
                 coverage
-                    .present
+                    .mirrored
                     .extract_if(.., |name| !link.selection.groups.matches(name)),
             );
         }
@@ -459,17 +477,25 @@ impl Follower {
 }
 
 /// A mirror whose topic the source no longer has. Unless `one_is_enough`, it must lack all.
-fn lost_topic(topics: &[MirroredTopic], view: &ClusterView, one_is_enough: bool) -> Option<String> {
-    let present: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).inserted();
+fn topic_lost_at_source(
+    topics: &[MirroredTopic],
+    view: &ClusterView,
+    one_is_enough: bool,
+) -> Option<String> {
+    let mirrored: BTreeSet<_> = view.topics.iter().map(|it| (&*it.name, it.id)).inserted();
     let mirrors = topics.iter().filter(|it| it.state.is_mirror());
     let (kept, lost): (Vec<_>, Vec<_>) =
-        mirrors.partition(|it| present.contains(&(&*it.name, it.source.topic_id)));
+        mirrors.partition(|it| mirrored.contains(&(&*it.name, it.source.topic_id)));
     let first = lost.first().filter(|_| one_is_enough || kept.is_empty());
     first.map(|it| it.name.clone())
 }
 
 /// The groups or the transactional ids of a cluster.
-fn names(client: &mut Client, kind: ResourceType, with_idle: bool) -> Result<BTreeSet<String>> {
+fn list_names(
+    client: &mut Client,
+    kind: ResourceType,
+    with_idle: bool,
+) -> Result<BTreeSet<String>> {
     if kind == ResourceType::Group {
         let groups = client
             .impatiently(Client::gather_groups)?
@@ -496,7 +522,7 @@ fn names(client: &mut Client, kind: ResourceType, with_idle: bool) -> Result<BTr
 }
 
 /// Changes ACLs in an order that never allows more than before or after.
-fn exchange(client: &mut Client, new: &[&Acl], revoked: &[&Acl]) -> Result<()> {
+fn replace_acls(client: &mut Client, new: &[&Acl], revoked: &[&Acl]) -> Result<()> {
     let those = |all: &[&Acl], permission| {
         all.iter()
             .copied()

@@ -13,18 +13,18 @@ use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_query_state;
 
-use super::{Follower, Survey};
+use super::{LinkFollower, RoundSnapshot};
 use crate::cut::{GapSearch, GroupCut, LinkCut, TopicCut};
 use crate::error::Result;
-use crate::options::{find, topics_of};
-use crate::requests::{ends_now, now_ms};
+use crate::options::{find_link, topics_of_link};
+use crate::requests::{available_high_watermarks, now_ms};
 use crate::rewind::is_failing_over;
 
 /// The cuts that wait for the mirror. A link that lags by an hour has one for about each minute.
 const PENDING_MAX: usize = 64;
 /// A link that is slower than its source from the start may never reach a cut. It can still go back
 /// to empty topics, if their records are at most this much older than the link.
-const ORIGIN_MS: i64 = 60_000;
+const EMPTY_CUT_AGE_MS: i64 = 60_000;
 /// Each time that floors rise is a write of the metadata. Compaction looks no more often.
 const FLOORS_EVERY: Duration = Duration::from_secs(10);
 /// The time for the search for gaps in one round.
@@ -53,7 +53,7 @@ impl Cuts {
 }
 
 /// Whether the source would refuse each further cut too.
-fn is_lasting(error: &ClientError) -> bool {
+fn is_permanent(error: &ClientError) -> bool {
     let lasting = [
         ErrorCode::UnsupportedVersion,
         ErrorCode::TopicAuthorizationFailed,
@@ -63,8 +63,8 @@ fn is_lasting(error: &ClientError) -> bool {
 }
 
 /// Whether all awaited records of a topic at the source are younger than this time.
-fn is_younger(source: &mut Client, (name, cut): (&str, &TopicCut), at_ms: i64) -> bool {
-    let partitions: BTreeSet<i32> = cut.awaited().map(|(index, _)| index).inserted();
+fn has_only_newer_records(source: &mut Client, (name, cut): (&str, &TopicCut), at_ms: i64) -> bool {
+    let partitions: BTreeSet<i32> = cut.required_ends().map(|(index, _)| index).inserted();
     let searches = partitions
         .into_iter()
         .map(|it| (TopicPartition::new(name, it), OffsetSpec::Timestamp(at_ms)));
@@ -75,11 +75,11 @@ fn is_younger(source: &mut Client, (name, cut): (&str, &TopicCut), at_ms: i64) -
             .is_ok_and(|found| found.values().all(|it| it.offset == Some(Offset(0))))
 }
 
-fn partitions_here(topic: &MirroredTopic) -> impl Iterator<Item = TopicPartition> + '_ {
+fn local_partitions(topic: &MirroredTopic) -> impl Iterator<Item = TopicPartition> + '_ {
     (0..topic.partition_count).map(|index| TopicPartition::new(&*topic.name, index))
 }
 
-impl Follower {
+impl LinkFollower {
     /// Whether transactions commit the offsets of a group. It then gets those of the whole cut.
     pub(super) fn is_transactional(&self, tenant: Option<&str>, group: &str) -> bool {
         let mut cuts = self.cuts.pending.back().into_iter().chain(&self.status.cut);
@@ -88,24 +88,29 @@ impl Follower {
 
     /// Whether a topic without transactions lacks a leader at the source. It must not keep the
     /// other topics from getting cuts.
-    fn is_plain_and_away(&self, survey: &Survey, topic: &MirroredTopic) -> bool {
+    fn is_nontransactional_and_leaderless(
+        &self,
+        snapshot: &RoundSnapshot,
+        topic: &MirroredTopic,
+    ) -> bool {
         let newest = self.cuts.pending.back().or(self.status.cut.as_ref());
-        let known = newest.and_then(|cut| cut.of(topic));
-        let partitions = survey.partitions(std::slice::from_ref(topic));
+        let known = newest.and_then(|cut| cut.topic_cut(topic));
+        let partitions = snapshot.partitions(std::slice::from_ref(topic));
         known.is_none_or(|it| it.transactional.is_empty())
             && partitions
                 .iter()
-                .any(|it| !survey.source_ends.contains_key(it))
+                .any(|it| !snapshot.source_ends.contains_key(it))
     }
 
     /// Adds the present cut of the source to the pending ones.
-    pub(super) fn take_cut(&mut self, survey: &Survey) {
-        let mut topics: Vec<_> = survey.topics.iter().collect();
+    pub(super) fn take_cut(&mut self, snapshot: &RoundSnapshot) {
+        let mut topics: Vec<_> = snapshot.topics.iter().collect();
         if !self.has_sixth_version || topics.iter().any(|it| is_failing_over(it)) {
             return;
         }
-        topics.retain(|it| it.state == MirrorState::Mirroring && survey.source_of(it).is_some());
-        topics.retain(|it| !self.is_plain_and_away(survey, it));
+        topics
+            .retain(|it| it.state == MirrorState::Mirroring && snapshot.source_topic(it).is_some());
+        topics.retain(|it| !self.is_nontransactional_and_leaderless(snapshot, it));
         let (names, taken_ms): (Vec<_>, _) =
             (topics.iter().map(|it| &*it.name).collect(), now_ms());
         let Ok(source) = self.source.client() else {
@@ -113,8 +118,8 @@ impl Follower {
         };
         let mut notes = Vec::new();
         match source.impatiently(|source| source.take_cut(&names)) {
-            Ok(found) => self.add_cut(survey, &topics, (found, taken_ms)),
-            Err(error) if is_lasting(&error) => {
+            Ok(found) => self.add_cut(snapshot, &topics, (found, taken_ms)),
+            Err(error) if is_permanent(&error) => {
                 (self.status.cut, self.cuts.pending) = (None, VecDeque::new());
                 if error.code() == Some(ErrorCode::TopicAuthorizationFailed) {
                     notes.push(format!("a failover may tear transactions: {error}"));
@@ -124,12 +129,12 @@ impl Follower {
                 "the source gives no cut now, so a failover goes back further: {error}"
             )),
         }
-        self.note("cuts", notes);
+        self.set_notes("cuts", notes);
     }
 
     fn add_cut(
         &mut self,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         topics: &[&MirroredTopic],
         (found, taken_ms): (Cut, i64),
     ) {
@@ -138,7 +143,7 @@ impl Follower {
         };
         // A transaction of the cut may have written to a topic that is younger than the survey.
         if found.topics.values().any(CutTopic::has_transactions) {
-            let known: BTreeSet<_> = survey.view.topics.iter().map(|it| &*it.name).inserted();
+            let known: BTreeSet<_> = snapshot.view.topics.iter().map(|it| &*it.name).inserted();
             let is_new = |name: &str| !known.contains(name) && self.link.selection.has_topic(name);
             let view = source.metadata(None);
             if !view
@@ -149,7 +154,7 @@ impl Follower {
             }
         }
         let whole = self.status.cut.get_or_insert_with(|| LinkCut {
-            taken_ms: self.link.created_ms - ORIGIN_MS,
+            taken_ms: self.link.created_ms - EMPTY_CUT_AGE_MS,
             ..LinkCut::default()
         });
         let mut cut = LinkCut {
@@ -162,7 +167,7 @@ impl Follower {
             let Some(own) = own.filter(|it| it.id == topic.source.topic_id && !it.is_mirror) else {
                 continue;
             };
-            let own = TopicCut::new(topic, own, &survey.local_ends);
+            let own = TopicCut::new(topic, own, &snapshot.local_ends);
             cut.topics.insert(topic.name.clone(), own);
         }
         let selection = &self.link.selection;
@@ -172,15 +177,15 @@ impl Follower {
             }
             for (partition, position) in &positions {
                 if let Some(topic) = cut.topics.get_mut(&*partition.topic) {
-                    topic.note_consumed(partition.index, position.commit.offset);
+                    topic.record_consumed(partition.index, position.commit.offset);
                 }
             }
             cut.groups.push(GroupCut::new(tenant, id, positions));
         }
         for topic in topics {
-            if let Some(own) = cut.of(topic)
-                && whole.of(topic).is_none()
-                && is_younger(source, (&topic.name, own), whole.taken_ms)
+            if let Some(own) = cut.topic_cut(topic)
+                && whole.topic_cut(topic).is_none()
+                && has_only_newer_records(source, (&topic.name, own), whole.taken_ms)
             {
                 let name = topic.name.clone();
                 whole.topics.insert(name, TopicCut::empty(topic));
@@ -191,39 +196,41 @@ impl Follower {
 
     /// Moves the status to the newest whole cut. This needs no source.
     pub(super) fn advance_cut(&mut self, mirrors: &Mirrors) -> Result<()> {
-        let topics = topics_of(mirrors, &self.link.name);
+        let topics = topics_of_link(mirrors, &self.link.name);
         // A failover must find the same cuts if it is run again, or after the link's deletion.
-        if topics.iter().any(|it| is_failing_over(it)) || find(mirrors, &self.link.name).is_err() {
+        if topics.iter().any(|it| is_failing_over(it))
+            || find_link(mirrors, &self.link.name).is_err()
+        {
             return Ok(());
         }
         // A topic that has stopped or switched must not hold the others back.
         for cut in self.cuts.pending.iter_mut().chain(&mut self.status.cut) {
             let left = topics.iter().filter(|it| {
                 matches!(it.state, MirrorState::Mirroring | MirrorState::Paused)
-                    && cut.of(it).is_some()
+                    && cut.topic_cut(it).is_some()
             });
             let left: BTreeSet<_> = left.map(|it| &it.name).inserted();
             cut.topics.retain(|name, _| left.contains(name));
         }
-        let outcome = self.take_whole_cuts(&topics);
+        let outcome = self.accept_whole_cuts(&topics);
         self.status.next_cut = self.cuts.pending.back().cloned();
-        let rewound = topics.iter().find_map(|it| self.status.rewound_ms(it));
-        self.link.set_rewound_ms(rewound);
+        let rewound = topics.iter().find_map(|it| self.status.rewind_time_ms(it));
+        self.link.set_rewind_time_ms(rewound);
         outcome
     }
 
-    fn take_whole_cuts(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
+    fn accept_whole_cuts(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
         let all = self.cuts.pending.iter().flat_map(|cut| &cut.topics);
-        let awaited = all.filter(|(_, topic)| topic.is_awaited());
+        let awaited = all.filter(|(_, topic)| topic.has_required_ends());
         let awaited: BTreeSet<&str> = awaited.map(|(name, _)| &**name).inserted();
         let topics = topics.iter().filter(|it| awaited.contains(&*it.name));
-        let partitions: Vec<_> = topics.flat_map(|it| partitions_here(it)).collect();
+        let partitions: Vec<_> = topics.flat_map(|it| local_partitions(it)).collect();
         let local = self.local.client()?;
-        let (ends, _) = ends_now(local, &partitions).partial();
+        let (ends, _) = available_high_watermarks(local, &partitions).partial();
         self.cuts.gaps.prepare(local, &Vec::from_iter(awaited))?;
         let deadline = Instant::now() + SEARCH_TIME;
         while let Some(mut cut) = self.cuts.pending.front().cloned() {
-            match self.keep_whole_topics(&mut cut, &ends, deadline)? {
+            match self.check_cut(&mut cut, &ends, deadline)? {
                 None => break,
                 Some(true) => self.status.cut = Some(cut),
                 Some(false) => {}
@@ -235,7 +242,7 @@ impl Follower {
 
     /// Whether a cut is whole. `None` if it may still become so. A topic with an older history is
     /// left out until its first copy has ended, so that it does not hold the others back.
-    fn keep_whole_topics(
+    fn check_cut(
         &mut self,
         cut: &mut LinkCut,
         ends: &Offsets,
@@ -260,7 +267,11 @@ impl Follower {
         }
         for (name, topic) in &cut.topics {
             let local = self.local.client()?;
-            match self.cuts.gaps.finds_gap(local, (name, topic), deadline)? {
+            match self
+                .cuts
+                .gaps
+                .search_topic(local, (name, topic), deadline)?
+            {
                 Some(false) => {}
                 other => return Ok(other.map(|_| false)),
             }
@@ -276,17 +287,17 @@ impl Follower {
         }
         self.cuts.floors_raised = Some(Instant::now());
         let local = self.local.client()?;
-        let mut topics = topics_of(mirrors, &self.link.name);
+        let mut topics = topics_of_link(mirrors, &self.link.name);
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
-        let partitions: Vec<_> = topics.iter().flat_map(|it| partitions_here(it)).collect();
+        let partitions: Vec<_> = topics.iter().flat_map(|it| local_partitions(it)).collect();
         // Every later cut is beyond these.
         let (stable, _) = local
             .impatiently(|local| local.end_offsets(&partitions, Isolation::ReadCommitted))
             .partial();
         for topic in topics {
             let mut cuts = self.status.cut.iter().chain(&self.cuts.pending);
-            let oldest = cuts.find_map(|cut| cut.of(topic));
-            let floors = partitions_here(topic).map(|partition| match oldest {
+            let oldest = cuts.find_map(|cut| cut.topic_cut(topic));
+            let floors = local_partitions(topic).map(|partition| match oldest {
                 Some(cut) => Some(cut.floor(partition.index)),
                 None => stable.get(&partition).copied(),
             });

@@ -15,11 +15,11 @@ use streambus_proto::messages::DescribeClusterRequest;
 use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state, is_share_group};
 use streambus_proto::tenant::Quota;
 
-use super::quotas::above_quotas;
-use super::{Follower, Survey};
+use super::quotas::with_quotas_lifted;
+use super::{LinkFollower, RoundSnapshot};
 use crate::cut::GroupCut;
 use crate::error::{MirrorError, Result};
-use crate::requests::{full_name, now_ms};
+use crate::requests::{now_ms, qualified_name};
 use crate::rewind::is_failing_over;
 use crate::status;
 
@@ -60,12 +60,12 @@ pub(super) struct GroupPass {
 }
 
 pub(super) fn name_of((tenant, group): &SourceGroup) -> String {
-    full_name(tenant.as_deref(), &group.id)
+    qualified_name(tenant.as_deref(), &group.id)
 }
 
-impl Follower {
+impl LinkFollower {
     /// The groups at the source that the link selects.
-    fn source_groups(&mut self) -> Result<Gathered<Vec<SourceGroup>>> {
+    fn list_source_groups(&mut self) -> Result<Gathered<Vec<SourceGroup>>> {
         let mut all = Vec::new();
         let mut gaps = Vec::new();
         let mut notes = Vec::new();
@@ -74,7 +74,7 @@ impl Follower {
                 continue;
             }
             let (mut groups, unlisted) = self
-                .visit(tenant.as_deref())?
+                .clients_for(tenant.as_deref())?
                 .0
                 .impatiently(Client::gather_groups)?
                 .partial();
@@ -99,7 +99,7 @@ impl Follower {
             gaps.iter()
                 .map(|gap| format!("the source does not list the groups of {gap}")),
         );
-        self.note("coordinators", notes);
+        self.set_notes("coordinators", notes);
         Ok(Gathered::new(all, gaps))
     }
 
@@ -131,9 +131,9 @@ impl Follower {
     }
 
     /// Reads what the next groups lack here.
-    pub(super) fn visit_groups(&mut self, survey: &Survey) -> Result<Vec<GroupVisit>> {
+    pub(super) fn read_next_groups(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<GroupVisit>> {
         if self.groups.unvisited.is_empty() {
-            self.groups.unvisited = self.source_groups()?.partial().0.into();
+            self.groups.unvisited = self.list_source_groups()?.partial().0.into();
             let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).inserted();
             self.groups.notes.retain(|name, _| names.contains(name));
             self.groups.unread.retain(|name, _| names.contains(name));
@@ -143,43 +143,43 @@ impl Follower {
         while began.elapsed() < ROUND_TIME
             && let Some(group) = self.groups.unvisited.pop_front()
         {
-            let is_of_cut = self.is_transactional(group.0.as_deref(), &group.1.id);
-            let commits = self.lacking_now(&group, survey, is_of_cut);
-            visited.push((group, commits, is_of_cut));
+            let uses_cut = self.is_transactional(group.0.as_deref(), &group.1.id);
+            let commits = self.pending_update(&group, snapshot, uses_cut);
+            visited.push((group, commits, uses_cut));
         }
         Ok(visited)
     }
 
     /// A group that transactions commit for gets its offsets in the whole cut. Newer ones would
     /// skip the input of each transaction that a failover takes back.
-    fn lacking_now(
+    fn pending_update(
         &mut self,
         group: &SourceGroup,
-        survey: &Survey,
-        is_of_cut: bool,
+        snapshot: &RoundSnapshot,
+        uses_cut: bool,
     ) -> Result<GroupUpdate> {
         let tenant = group.0.as_deref();
         let id = &*group.1.id;
-        let found = if is_of_cut {
+        let found = if uses_cut {
             let known = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
             let positions = known.map_or_default(GroupCut::positions);
-            self.lacking_positions(group, positions, &survey.local_ends)?
+            self.update_to_positions(group, positions, &snapshot.local_ends)?
         } else {
-            self.lacking_commits(group, &survey.local_ends, false)?
+            self.update_from_source(group, &snapshot.local_ends, false)?
         };
         Ok(found.unwrap_or(GroupUpdate::Offsets(GroupPositions::new())))
     }
 
     /// Returns notes.
-    pub(super) fn commit_groups(
+    pub(super) fn apply_group_updates(
         &mut self,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         mut visited: Vec<GroupVisit>,
     ) -> Result<Vec<String>> {
         let mut has_new_risk = false;
-        for (group, commits, is_of_cut) in &mut visited {
-            if !*is_of_cut && self.is_transactional(group.0.as_deref(), &group.1.id) {
-                *commits = self.lacking_now(group, survey, true);
+        for (group, commits, uses_cut) in &mut visited {
+            if !*uses_cut && self.is_transactional(group.0.as_deref(), &group.1.id) {
+                *commits = self.pending_update(group, snapshot, true);
             }
             if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
                 let known = self.status.groups_ahead.insert(name_of(group), now_ms());
@@ -192,7 +192,7 @@ impl Follower {
         }
         for (group, commits, _) in visited {
             let name = name_of(&group);
-            let outcome = commits.and_then(|commits| self.commit(&group, commits));
+            let outcome = commits.and_then(|commits| self.apply_group_update(&group, commits));
             let note = outcome.unwrap_or_else(|error| {
                 Some(format!(
                     "the offsets of group {name:?} do not follow: {error}"
@@ -207,19 +207,19 @@ impl Follower {
 
     /// A group is no risk once the mirror has all that the source had when its offsets were read.
     /// The same holds for a transaction and its markers.
-    pub(super) fn clear_groups(&mut self, survey: &Survey, surveyed_ms: i64) {
-        let names: BTreeSet<&str> = survey.topics.iter().map(|it| &*it.name).inserted();
+    pub(super) fn clear_group_risks(&mut self, snapshot: &RoundSnapshot, surveyed_ms: i64) {
+        let names: BTreeSet<&str> = snapshot.topics.iter().map(|it| &*it.name).inserted();
         // A topic that the source no longer lists may only be hidden, and take records.
         let is_whole = !self.has_new_topics
-            && survey
+            && snapshot
                 .topics
                 .iter()
-                .all(|it| survey.source_of(it).is_some())
-            && survey.partitions(&survey.topics).len() == survey.source_ends.len();
-        let now = is_whole.then(|| (surveyed_ms, survey.source_ends.clone()));
+                .all(|it| snapshot.source_topic(it).is_some())
+            && snapshot.partitions(&snapshot.topics).len() == snapshot.source_ends.len();
+        let now = is_whole.then(|| (surveyed_ms, snapshot.source_ends.clone()));
         for (at_ms, mut ends) in self.groups.target.take().into_iter().chain(now) {
             ends.retain(|partition, _| names.contains(&*partition.topic));
-            if survey.has_reached(&ends) {
+            if snapshot.has_reached(&ends) {
                 self.status
                     .groups_ahead
                     .retain(|_, read_ms| *read_ms >= at_ms);
@@ -237,13 +237,13 @@ impl Follower {
     /// For a promotion. Returns notes about groups that may read some records twice.
     pub(super) fn copy_all_groups(&mut self, ends: &Offsets) -> Result<Vec<String>> {
         let mut notes = Vec::new();
-        for group in self.source_groups()?.whole()? {
+        for group in self.list_source_groups()?.whole()? {
             let is_active = !matches!(group.1.state.as_str(), "" | "Empty" | "Dead");
-            let Some(commits) = self.lacking_commits(&group, ends, !is_active)? else {
+            let Some(commits) = self.update_from_source(&group, ends, !is_active)? else {
                 continue;
             };
             let active = is_active.then(|| format!("group {:?} still has members at the source; what they commit from now on is not copied", name_of(&group)));
-            notes.extend(self.commit(&group, commits)?.or(active));
+            notes.extend(self.apply_group_update(&group, commits)?.or(active));
             notes.extend(self.groups.unread.get(&name_of(&group)).cloned());
         }
         let source = self.source.client()?;
@@ -261,36 +261,36 @@ impl Follower {
 
     /// What a group lacks here in these partitions; `None` if it reads none of them. No offset goes
     /// beyond the end here: after a failover, other records get the later offsets.
-    fn lacking_commits(
+    fn update_from_source(
         &mut self,
         source_group: &SourceGroup,
         ends: &Offsets,
-        is_stable: bool,
+        require_stable: bool,
     ) -> Result<Option<GroupUpdate>> {
         let (tenant, group) = source_group;
         if is_share_group(&group.kind) {
             return Ok(self
-                .lacking_progress(tenant.as_deref(), &group.id, ends)?
+                .share_progress_update(tenant.as_deref(), &group.id, ends)?
                 .map(GroupUpdate::Progress));
         }
         let positions = self
-            .visit(tenant.as_deref())?
+            .clients_for(tenant.as_deref())?
             .0
-            .group_positions(&group.id, is_stable)?;
-        self.lacking_positions(source_group, positions, ends)
+            .group_positions(&group.id, require_stable)?;
+        self.update_to_positions(source_group, positions, ends)
     }
 
-    fn lacking_positions(
+    fn update_to_positions(
         &mut self,
         (tenant, group): &SourceGroup,
         positions: GroupPositions,
         ends: &Offsets,
     ) -> Result<Option<GroupUpdate>> {
-        self.note_unread(tenant.as_deref(), &group.id, &positions);
-        let local = self.visit(tenant.as_deref())?.1;
+        self.note_unread_offsets(tenant.as_deref(), &group.id, &positions);
+        let local = self.clients_for(tenant.as_deref())?.1;
         let clamped = positions.into_iter().filter_map(|(partition, mut one)| {
             let stored = TopicPartition::new(
-                full_name(tenant.as_deref(), &partition.topic),
+                qualified_name(tenant.as_deref(), &partition.topic),
                 partition.index,
             );
             one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
@@ -317,12 +317,18 @@ impl Follower {
         Ok(Some(GroupUpdate::Offsets(wanted)))
     }
 
-    fn note_unread(&mut self, tenant: Option<&str>, group: &str, positions: &GroupPositions) {
-        let name = full_name(tenant, group);
+    fn note_unread_offsets(
+        &mut self,
+        tenant: Option<&str>,
+        group: &str,
+        positions: &GroupPositions,
+    ) {
+        let name = qualified_name(tenant, group);
         let mut unread = 0;
         for (partition, one) in positions {
-            let stored = TopicPartition::new(full_name(tenant, &partition.topic), partition.index);
-            if let Some(removed) = self.fronts.removed.get(&stored) {
+            let stored =
+                TopicPartition::new(qualified_name(tenant, &partition.topic), partition.index);
+            if let Some(removed) = self.log_starts.removed.get(&stored) {
                 unread += (removed.end - removed.start.max(one.commit.offset.0)).max(0);
             }
         }
@@ -337,12 +343,16 @@ impl Follower {
     }
 
     /// Returns a note if the group has members here, because only they may commit.
-    fn commit(&mut self, group: &SourceGroup, mut update: GroupUpdate) -> Result<Option<String>> {
+    fn apply_group_update(
+        &mut self,
+        group: &SourceGroup,
+        mut update: GroupUpdate,
+    ) -> Result<Option<String>> {
         // A failover may have come since the round began.
         let topics = self.link.topics();
         let tenant = group.0.as_deref();
         let follows = |topic: &str| {
-            let name = full_name(tenant, topic);
+            let name = qualified_name(tenant, topic);
             let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
             !place.is_ok_and(|at| {
                 let topic = &topics[at];
@@ -356,20 +366,26 @@ impl Follower {
             GroupUpdate::Progress(progress) => progress.retain(|name, _| follows(name)),
         }
         let note = match update {
-            GroupUpdate::Progress(_) if !self.link.is_over() => self.follow_group_settings(group),
+            GroupUpdate::Progress(_) if !self.link.is_shut_down() => {
+                self.follow_group_settings(group)
+            }
             _ => None,
         };
         if update.is_empty() {
             return Ok(note);
         }
-        if self.link.is_over() {
+        if self.link.is_shut_down() {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
         let commit = |local: &mut Client| match &update {
             GroupUpdate::Offsets(commits) => local.set_group_positions(&group.1.id, commits),
             GroupUpdate::Progress(progress) => local.import_share_progress(&group.1.id, progress),
         };
-        match above_quotas(self.visit(tenant)?.1, (tenant, &[Quota::Groups]), commit) {
+        match with_quotas_lifted(
+            self.clients_for(tenant)?.1,
+            (tenant, &[Quota::Groups]),
+            commit,
+        ) {
             Err(error)
                 if matches!(
                     error.code(),

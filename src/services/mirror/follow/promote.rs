@@ -14,17 +14,17 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
 use streambus_proto::inserted::Inserted;
 
-use super::{Follower, NOTES_MAX, Survey};
+use super::{LinkFollower, NOTES_MAX, RoundSnapshot};
 use crate::error::{MirrorError, Result};
-use crate::options::{Job, latest, topics_of};
+use crate::options::{Job, latest_mirrors, topics_of_link};
 use crate::pattern::Pattern;
-use crate::requests::ends_now;
-use crate::settings::{holds_schemas, uses_schemas};
+use crate::requests::available_high_watermarks;
+use crate::settings::{is_schemas_topic, may_use_schemas};
 use crate::status::{JobState, JobStatus};
-use crate::torn::some_of;
+use crate::torn::abbreviated_list;
 
 /// For this long a source that cannot be made read-only must take no record.
-const QUIET: Duration = Duration::from_secs(3);
+const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// What a promotion remembers between rounds. A node that takes over starts without it.
 pub(super) struct Promotion {
@@ -32,29 +32,29 @@ pub(super) struct Promotion {
     /// The source's ends when it began. Producers go on until the mirror has reached them.
     backlog: Option<Offsets>,
     /// The source's ends, and since when they are so.
-    resting: Option<(Offsets, Instant)>,
+    unchanged_ends: Option<(Offsets, Instant)>,
     /// Whether the source has let all topics be made read-only.
     is_frozen: bool,
 }
 
 /// Why a promotion does not end in this round.
-enum Hindrance {
+enum PromotionBlocker {
     Wait(String),
     Fail(String),
 }
 
-impl<E: Into<MirrorError>> From<E> for Hindrance {
-    fn from(error: E) -> Hindrance {
-        Hindrance::Wait(error.into().to_string())
+impl<E: Into<MirrorError>> From<E> for PromotionBlocker {
+    fn from(error: E) -> PromotionBlocker {
+        PromotionBlocker::Wait(error.into().to_string())
     }
 }
 
-fn wait<T>(reason: String) -> Result<T, Hindrance> {
-    Err(Hindrance::Wait(reason))
+fn wait<T>(reason: String) -> Result<T, PromotionBlocker> {
+    Err(PromotionBlocker::Wait(reason))
 }
 
 /// The first partition whose offsets are not the same in both.
-fn first_unequal<'p>(
+fn first_with_different_offset<'p>(
     partitions: &'p [TopicPartition],
     one: &Offsets,
     other: &Offsets,
@@ -64,40 +64,45 @@ fn first_unequal<'p>(
         .find(|it| !one.contains_key(it) || one.get(it) != other.get(it))
 }
 
-impl Follower {
-    pub(super) fn promote(&mut self, job: &Job, survey: &Result<Survey>, status: &mut JobStatus) {
+impl LinkFollower {
+    pub(super) fn advance_promotion(
+        &mut self,
+        job: &Job,
+        snapshot: &Result<RoundSnapshot>,
+        status: &mut JobStatus,
+    ) {
         let mut promotion = self.promotion.take().unwrap_or_else(|| Promotion {
             began: Instant::now(),
             backlog: None,
-            resting: None,
+            unchanged_ends: None,
             is_frozen: false,
         });
-        let outcome = match survey {
-            Ok(survey) => self.try_promotion(job, survey, &mut promotion, status),
+        let outcome = match snapshot {
+            Ok(snapshot) => self.try_promotion(job, snapshot, &mut promotion, status),
             Err(error) => wait(error.to_string()),
         };
         let is_late = promotion.began.elapsed() > Duration::from_millis(job.timeout_ms);
         self.promotion = Some(promotion);
         let failure = match outcome {
             Ok(()) => return,
-            Err(Hindrance::Wait(reason)) if !is_late => {
+            Err(PromotionBlocker::Wait(reason)) if !is_late => {
                 status.message = reason;
                 return;
             }
-            Err(Hindrance::Wait(reason)) => format!("the time is over: {reason}"),
-            Err(Hindrance::Fail(reason)) => reason,
+            Err(PromotionBlocker::Wait(reason)) => format!("the time is over: {reason}"),
+            Err(PromotionBlocker::Fail(reason)) => reason,
         };
-        let undone = self.unfreeze(job).unwrap_or_else(|error| {
+        let undone = self.unfreeze_source(job).unwrap_or_else(|error| {
             format!("topics at the source may be read-only ({error}); `streambus mirror unfreeze` there undoes that")
         });
         (status.state, status.message) = (JobState::Failed, format!("{failure}; {undone}"));
     }
 
     /// Lets the source take records again, in the topics that have not switched.
-    fn unfreeze(&mut self, job: &Job) -> Result<String> {
-        let chosen = Pattern::or_all(job.topics.as_deref())?;
-        let mirrors = latest(self.local.client()?, false)?;
-        let mut topics = topics_of(&mirrors, &self.link.name);
+    fn unfreeze_source(&mut self, job: &Job) -> Result<String> {
+        let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
+        let mirrors = latest_mirrors(self.local.client()?, false)?;
+        let mut topics = topics_of_link(&mirrors, &self.link.name);
         topics.retain(|it| {
             it.state.is_mirror() && it.state != MirrorState::Switching && chosen.matches(&it.name)
         });
@@ -134,16 +139,16 @@ impl Follower {
     fn try_promotion(
         &mut self,
         job: &Job,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         promotion: &mut Promotion,
         status: &mut JobStatus,
-    ) -> Result<(), Hindrance> {
-        let chosen = Pattern::or_all(job.topics.as_deref())?;
-        let chosen = survey
+    ) -> Result<(), PromotionBlocker> {
+        let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
+        let chosen = snapshot
             .topics
             .iter()
             .filter(|topic| chosen.matches(&topic.name));
-        let (begun, topics): (Vec<_>, Vec<_>) = chosen
+        let (already_switching, topics): (Vec<_>, Vec<_>) = chosen
             .cloned()
             .partition(|it| it.state == MirrorState::Switching);
         for topic in &topics {
@@ -151,9 +156,9 @@ impl Follower {
             match topic.state {
                 MirrorState::Stopped => {
                     let why = format!("topic {name} has stopped: {}", topic.reason);
-                    return Err(Hindrance::Fail(why));
+                    return Err(PromotionBlocker::Fail(why));
                 }
-                MirrorState::Mirroring if survey.source_of(topic).is_some() => {}
+                MirrorState::Mirroring if snapshot.source_topic(topic).is_some() => {}
                 MirrorState::Mirroring => {
                     return wait(format!("the source does not list topic {name}"));
                 }
@@ -165,13 +170,13 @@ impl Follower {
                 "the source has topics that are not mirrored yet; see the link's notes".to_owned(),
             );
         }
-        let partitions = survey.partitions(&topics);
+        let partitions = snapshot.partitions(&topics);
         if !topics.is_empty() {
-            status.notes = self.copy_the_rest(survey, &topics, promotion)?;
+            status.notes = self.prepare_switch(snapshot, &topics, promotion)?;
             // The link forgets the topics that have switched.
             status
                 .notes
-                .extend(self.front_notes(&topics).into_iter().take(NOTES_MAX));
+                .extend(self.log_start_notes(&topics).into_iter().take(NOTES_MAX));
         }
         let local = self.local.client()?;
         for topic in &topics {
@@ -179,30 +184,35 @@ impl Follower {
             let source_epoch = known.map(|it| LeaderEpoch(it.source_epoch));
             local.alter_mirror(&topic.name, &MirrorChange::Switch { source_epoch }, false)?;
         }
-        for topic in topics.iter().chain(&begun) {
+        for topic in topics.iter().chain(&already_switching) {
             local.settle_mirror(&topic.name)?;
         }
-        let verdict = self.verdict(job, survey, &partitions)?;
+        let verdict = self.completion_message(job, snapshot, &partitions)?;
         (status.state, status.message) = (JobState::Done, verdict);
         if !promotion.is_frozen && !topics.is_empty() {
-            self.look_for_late_records(survey, &partitions, status)?;
+            self.check_for_late_records(snapshot, &partitions, status)?;
         }
         Ok(())
     }
 
     /// What the mirror has after a promotion of these partitions, and what it lacks.
-    fn verdict(&self, job: &Job, survey: &Survey, partitions: &[TopicPartition]) -> Result<String> {
-        let removed = &self.fronts.removed;
+    fn completion_message(
+        &self,
+        job: &Job,
+        snapshot: &RoundSnapshot,
+        partitions: &[TopicPartition],
+    ) -> Result<String> {
+        let removed = &self.log_starts.removed;
         let verdict = if partitions.iter().any(|it| removed.contains_key(it)) {
             "the promoted topics have reached their ends at the source, and lack some of their oldest records"
         } else {
             "the promoted topics have every record of the source"
         };
-        let chosen = Pattern::or_all(job.topics.as_deref())?;
+        let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
         let known = self.link.topics();
-        let known = known.iter().chain(&survey.topics);
+        let known = known.iter().chain(&snapshot.topics);
         let known: BTreeSet<&str> = known.map(|it| &*it.name).inserted();
-        let selected = survey.view.topics.iter().filter(|it| {
+        let selected = snapshot.view.topics.iter().filter(|it| {
             !it.is_internal && self.link.selection.has_topic(&it.name) && chosen.matches(&it.name)
         });
         let names = selected.map(|it| &*it.name);
@@ -210,17 +220,17 @@ impl Follower {
         if absent.is_empty() {
             return Ok(verdict.to_owned());
         }
-        let absent = some_of(absent.iter());
+        let absent = abbreviated_list(absent.iter());
         Ok(format!("the link has no copy of {absent}; {verdict}"))
     }
 
     /// Succeeds once these topics can switch. Returns notes.
-    fn copy_the_rest(
+    fn prepare_switch(
         &mut self,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         topics: &[MirroredTopic],
         promotion: &mut Promotion,
-    ) -> Result<Vec<String>, Hindrance> {
+    ) -> Result<Vec<String>, PromotionBlocker> {
         // A registry stays writable while topics that use it stay at the source.
         let mut leaving: BTreeSet<_> = self
             .link
@@ -230,20 +240,23 @@ impl Follower {
             .map(|it| it.name.clone())
             .inserted();
         leaving.extend(topics.iter().map(|topic| topic.name.clone()));
-        let is_shared =
-            |topic: &MirroredTopic| {
-                holds_schemas(&topic.name)
-                    && survey.view.topics.iter().any(|it| {
-                        uses_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
-                    })
-            };
+        let is_shared = |topic: &MirroredTopic| {
+            is_schemas_topic(&topic.name)
+                && snapshot.view.topics.iter().any(|it| {
+                    may_use_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
+                })
+        };
         let (shared, frozen): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(is_shared);
-        self.drain(survey, (&frozen, &survey.partitions(&frozen)), promotion)?;
+        self.await_drained(
+            snapshot,
+            (&frozen, &snapshot.partitions(&frozen)),
+            promotion,
+        )?;
         self.tenants.users_compared = None;
-        self.follow_rules(survey);
-        self.unfollowed.take().map_or(Ok(()), wait)?;
-        let mut partitions = survey.partitions(topics);
-        let known = |it: &TopicPartition| Some((it.clone(), *survey.local_ends.get(it)?));
+        self.follow_configs_and_access(snapshot);
+        self.promotion_blocker.take().map_or(Ok(()), wait)?;
+        let mut partitions = snapshot.partitions(topics);
+        let known = |it: &TopicPartition| Some((it.clone(), *snapshot.local_ends.get(it)?));
         let mut notes = self.copy_all_groups(&partitions.iter().filter_map(known).collect())?;
         let consequence = if self.local.client()?.cluster_version()? >= Some(3) {
             "neither registry gets the new schemas of the other"
@@ -257,14 +270,14 @@ impl Follower {
             )
         }));
         // The offsets of many groups take their time. And each record needs its schema.
-        let schemas = survey.topics.iter().filter(|it| {
-            holds_schemas(&it.name)
+        let schemas = snapshot.topics.iter().filter(|it| {
+            is_schemas_topic(&it.name)
                 && it.state == MirrorState::Mirroring
                 && !leaving.contains(&it.name)
         });
-        partitions.extend(survey.partitions(&schemas.cloned().collect::<Vec<_>>()));
-        let ends = ends_now(self.source.client()?, &partitions).whole()?;
-        if let Some(moved) = first_unequal(&partitions, &ends, &survey.local_ends) {
+        partitions.extend(snapshot.partitions(&schemas.cloned().collect::<Vec<_>>()));
+        let ends = available_high_watermarks(self.source.client()?, &partitions).whole()?;
+        if let Some(moved) = first_with_different_offset(&partitions, &ends, &snapshot.local_ends) {
             return wait(format!(
                 "the source still takes records in {moved}; stop its producers"
             ));
@@ -273,9 +286,9 @@ impl Follower {
     }
 
     /// After the switch from a source that could not be made read-only.
-    fn look_for_late_records(
+    fn check_for_late_records(
         &mut self,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         partitions: &[TopicPartition],
         status: &mut JobStatus,
     ) -> Result<()> {
@@ -291,7 +304,7 @@ impl Follower {
         status.notes.extend(gaps.iter().map(unknown));
         if let Some((late, _)) = ends
             .iter()
-            .find(|(it, end)| survey.local_ends.get(it) < Some(end))
+            .find(|(it, end)| snapshot.local_ends.get(it) < Some(end))
         {
             status.state = JobState::Failed;
             status.message = format!(
@@ -302,28 +315,28 @@ impl Follower {
     }
 
     /// Succeeds once the source takes no more records and the mirror has them all.
-    fn drain(
+    fn await_drained(
         &mut self,
-        survey: &Survey,
+        snapshot: &RoundSnapshot,
         (topics, partitions): (&[MirroredTopic], &[TopicPartition]),
         promotion: &mut Promotion,
-    ) -> Result<(), Hindrance> {
-        let known = |it: &TopicPartition| Some((it.clone(), *survey.source_ends.get(it)?));
+    ) -> Result<(), PromotionBlocker> {
+        let known = |it: &TopicPartition| Some((it.clone(), *snapshot.source_ends.get(it)?));
         let ends: Offsets = partitions.iter().filter_map(known).inserted();
         if let Some(silent) = partitions.iter().find(|it| !ends.contains_key(it)) {
             return wait(format!("the source does not answer for {silent}"));
         }
         let lag = |ends: &Offsets| {
-            let lacking = ends
-                .iter()
-                .map(|(it, end)| (end.0 - survey.local_ends.get(it).map_or(0, |own| own.0)).max(0));
+            let lacking = ends.iter().map(|(it, end)| {
+                (end.0 - snapshot.local_ends.get(it).map_or(0, |own| own.0)).max(0)
+            });
             format!("the mirror lacks {} offsets", lacking.sum::<i64>())
         };
         let backlog = promotion.backlog.get_or_insert_with(|| ends.clone());
-        if !survey.has_reached(backlog) {
+        if !snapshot.has_reached(backlog) {
             return wait(lag(&ends));
         }
-        let was_frozen = std::mem::replace(&mut promotion.is_frozen, self.freeze(topics)?);
+        let was_frozen = std::mem::replace(&mut promotion.is_frozen, self.freeze_source(topics)?);
         // The next survey has each partition that the source had before the freeze.
         if promotion.is_frozen && !was_frozen {
             return wait("the source has just become read-only".to_owned());
@@ -332,23 +345,23 @@ impl Follower {
         let stable = source
             .end_offsets(partitions, Isolation::ReadCommitted)
             .whole()?;
-        if let Some(open) = first_unequal(partitions, &stable, &ends) {
+        if let Some(open) = first_with_different_offset(partitions, &stable, &ends) {
             return wait(format!(
                 "the source has an open transaction or new records in {open}; stop its producers"
             ));
         }
-        let earlier = promotion.resting.take();
+        let earlier = promotion.unchanged_ends.take();
         let since = earlier
             .filter(|(before, _)| *before == ends)
             .map_or_else(Instant::now, |(_, since)| since);
-        promotion.resting = Some((ends.clone(), since));
-        if !promotion.is_frozen && since.elapsed() < QUIET {
+        promotion.unchanged_ends = Some((ends.clone(), since));
+        if !promotion.is_frozen && since.elapsed() < QUIET_PERIOD {
             return wait(format!(
                 "the source must take no record for {} s; stop its producers",
-                QUIET.as_secs()
+                QUIET_PERIOD.as_secs()
             ));
         }
-        if first_unequal(partitions, &ends, &survey.local_ends).is_some() {
+        if first_with_different_offset(partitions, &ends, &snapshot.local_ends).is_some() {
             return wait(lag(&ends));
         }
         // A leader may have batches beyond its high watermark, or not have heard of the freeze.
@@ -365,7 +378,7 @@ impl Follower {
 
     /// Makes the topics read-only at the source. Returns `false` if the source cannot do that, does
     /// not let the link's user, or is a mirror itself.
-    fn freeze(&mut self, topics: &[MirroredTopic]) -> Result<bool> {
+    fn freeze_source(&mut self, topics: &[MirroredTopic]) -> Result<bool> {
         let change = MirrorChange::Freeze(self.freeze_reason()?);
         let mut is_frozen = true;
         for topic in topics {

@@ -6,11 +6,11 @@ use streambus_client::error::ClientError;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::{Quota, UNLIMITED};
 
-use crate::requests::id_for_all_tenants;
+use crate::requests::all_tenants_client_id;
 
 /// Runs a change. If it is refused, it runs once more while these quotas of the tenant are lifted.
 /// After a crash in between, the link's next look at the source sets them again.
-pub(super) fn above_quotas(
+pub(super) fn with_quotas_lifted(
     local: &mut Client,
     (tenant, quotas): (Option<&str>, &[Quota]),
     change: impl Fn(&mut Client) -> Result<(), ClientError>,
@@ -19,7 +19,7 @@ pub(super) fn above_quotas(
         (Err(error), Some(id)) if error.code() == Some(ErrorCode::PolicyViolation) => (error, id),
         (outcome, _) => return outcome,
     };
-    let mut operator = local.sibling(|config| config.client_id = id_for_all_tenants())?;
+    let mut operator = local.sibling(|config| config.client_id = all_tenants_client_id())?;
     let found = operator.describe_tenants(Some(id))?.pop();
     let limits = quotas
         .iter()

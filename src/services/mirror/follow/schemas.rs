@@ -12,51 +12,51 @@ use streambus_client::router::{ClusterView, Topic};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 
-use super::Follower;
+use super::LinkFollower;
 use crate::error::Result;
-use crate::options::topics_of;
-use crate::requests::{ends_now, partitions_of};
-use crate::settings::{LinkSettings, SCHEMAS_TOPIC, holds_schemas, tenant_of};
+use crate::options::topics_of_link;
+use crate::requests::{available_high_watermarks, partitions_of};
+use crate::settings::{LinkSettings, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 
 /// Each refusal is a line in the source's audit log.
-const SOUGHT_EVERY: Duration = Duration::from_mins(1);
+const PROBE_EVERY: Duration = Duration::from_mins(1);
 
 /// The ends of partitions. Those of the schemas are read last, so that they cover all other ends.
-pub(super) fn covered_ends(
+pub(super) fn ends_with_schemas_last(
     source: &mut Client,
     partitions: &[TopicPartition],
 ) -> (Offsets, Vec<Gap>) {
     let (schemas, others): (Vec<_>, Vec<_>) = partitions
         .iter()
         .cloned()
-        .partition(|it| holds_schemas(&it.topic));
-    let (mut ends, mut gaps) = ends_now(source, &others).partial();
-    let (more_ends, more_gaps) = ends_now(source, &schemas).partial();
+        .partition(|it| is_schemas_topic(&it.topic));
+    let (mut ends, mut gaps) = available_high_watermarks(source, &others).partial();
+    let (more_ends, more_gaps) = available_high_watermarks(source, &schemas).partial();
     ends.extend(more_ends);
     gaps.extend(more_gaps);
     (ends, gaps)
 }
 
 /// Whether a topic never had a record. The registry creates its topic before its first schema.
-pub(super) fn is_unused(local: &mut Client, topic: &Topic) -> bool {
+pub(super) fn is_never_written(local: &mut Client, topic: &Topic) -> bool {
     let partitions: Vec<_> = partitions_of(topic).collect();
-    let ends = ends_now(local, &partitions).whole();
+    let ends = available_high_watermarks(local, &partitions).whole();
     ends.is_ok_and(|ends| ends.values().all(|end| end.0 == 0))
 }
 
 /// Whether any link mirrors this topic of a source.
-pub(super) fn is_copied(mirrors: &Mirrors, topic: &Topic) -> bool {
+pub(super) fn is_mirrored(mirrors: &Mirrors, topic: &Topic) -> bool {
     let mut all = mirrors.topics.iter();
     all.any(|it| it.state.is_mirror() && it.name == *topic.name && it.source.topic_id == topic.id)
 }
 
 /// A note if the source hides its schemas. It then hides whether it has any, too.
-pub(crate) fn hidden_schemas(
+pub(crate) fn hidden_schemas_note(
     source: &mut Client,
     view: &ClusterView,
     settings: &LinkSettings,
 ) -> Result<Option<String>> {
-    if !settings.asks_for_schemas() || view.topics.iter().any(|it| &*it.name == SCHEMAS_TOPIC) {
+    if !settings.selects_schemas() || view.topics.iter().any(|it| &*it.name == SCHEMAS_TOPIC) {
         return Ok(None);
     }
     let topic = ConfigResource::Topic(SCHEMAS_TOPIC.to_owned());
@@ -73,24 +73,24 @@ pub(crate) fn hidden_schemas(
     }
 }
 
-impl Follower {
+impl LinkFollower {
     pub(super) fn note_hidden_schemas(&mut self, view: &ClusterView) -> Result<()> {
         let is_listed = view.topics.iter().any(|it| &*it.name == SCHEMAS_TOPIC);
         if is_listed
             || self
-                .schemas_sought
-                .is_none_or(|at| at.elapsed() >= SOUGHT_EVERY)
+                .schemas_probed
+                .is_none_or(|at| at.elapsed() >= PROBE_EVERY)
         {
-            let note = hidden_schemas(self.source.client()?, view, &self.link.settings)?;
-            self.note("hidden schemas", Vec::from_iter(note));
-            self.schemas_sought = (!is_listed).then(Instant::now);
+            let note = hidden_schemas_note(self.source.client()?, view, &self.link.settings)?;
+            self.set_notes("hidden schemas", Vec::from_iter(note));
+            self.schemas_probed = (!is_listed).then(Instant::now);
         }
         Ok(())
     }
 }
 
 /// The registries that the source has for these topics, and of which this cluster has its own.
-pub(super) fn other_registries<'t>(
+pub(super) fn conflicting_registries<'t>(
     (local, mirrors): (&mut Client, &Mirrors),
     source: &ClusterView,
     topics: impl Iterator<Item = &'t str>,
@@ -100,19 +100,19 @@ pub(super) fn other_registries<'t>(
         .topics
         .iter()
         .filter(|it| {
-            holds_schemas(&it.name)
+            is_schemas_topic(&it.name)
                 && tenants.contains(&tenant_of(&it.name))
-                && !is_copied(mirrors, it)
+                && !is_mirrored(mirrors, it)
         })
         .map(|it| &*it.name)
         .collect();
     let own = local.metadata(Some(&names))?.topics;
-    let used = own.iter().filter(|it| !is_unused(local, it));
+    let used = own.iter().filter(|it| !is_never_written(local, it));
     Ok(used.map(|it| it.name.to_string()).collect())
 }
 
 /// The note for one of the [`other_registries`].
-pub(super) fn clash(topic: &str) -> String {
+pub(super) fn registry_conflict_note(topic: &str) -> String {
     format!(
         "topic {topic} is left out, and this cluster has its own schemas: mirrored records decode only with the source's schemas that you import, and a topic stops at an id that names another schema here"
     )
@@ -125,15 +125,15 @@ pub(crate) fn not_carried(
     settings: &LinkSettings,
 ) -> (Vec<String>, bool) {
     let mut kinds = settings.not_carried();
-    let is_taken = settings.asks_for_schemas()
-        && topics_of(mirrors, link)
+    let is_taken = settings.selects_schemas()
+        && topics_of_link(mirrors, link)
             .iter()
             .all(|it| it.name != SCHEMAS_TOPIC)
         && local
             .metadata(Some(&[SCHEMAS_TOPIC]))
-            .is_ok_and(|view| view.topics.iter().any(|it| !is_unused(local, it)));
+            .is_ok_and(|view| view.topics.iter().any(|it| !is_never_written(local, it)));
     kinds.extend(
         is_taken.then(|| format!("schemas (this cluster has another topic {SCHEMAS_TOPIC})")),
     );
-    (kinds, settings.asks_for_schemas() && !is_taken)
+    (kinds, settings.selects_schemas() && !is_taken)
 }

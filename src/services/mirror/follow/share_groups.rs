@@ -6,25 +6,25 @@ use streambus_client::blocking::{
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 
-use super::Follower;
+use super::LinkFollower;
 use super::groups::{SourceGroup, name_of};
 use crate::error::Result;
-use crate::requests::full_name;
+use crate::requests::qualified_name;
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
-impl Follower {
+impl LinkFollower {
     /// What a share group lacks here, cut at these ends. `None` if it reads none of their topics.
-    pub(super) fn lacking_progress(
+    pub(super) fn share_progress_update(
         &mut self,
         tenant: Option<&str>,
         group: &str,
         ends: &Offsets,
     ) -> Result<Option<ShareTopics>> {
-        let (source, local) = self.visit(tenant)?;
+        let (source, local) = self.clients_for(tenant)?;
         let mut wanted = source.export_share_progress(group)?;
         wanted.retain(|name, topic| {
-            let end = |index| ends.get(&TopicPartition::new(full_name(tenant, name), index));
+            let end = |index| ends.get(&TopicPartition::new(qualified_name(tenant, name), index));
             topic.partitions.retain(|index, progress| {
                 let Some(end) = end(*index) else { return false };
                 progress.truncate(end.0);
@@ -65,8 +65,8 @@ impl Follower {
 
     fn copy_group_settings(&mut self, tenant: Option<&str>, group: &str) -> Result<Vec<String>> {
         let topics = self.link.topics();
-        let (source, local) = self.visit(tenant)?;
-        let changes = differences(source, local, group)?;
+        let (source, local) = self.clients_for(tenant)?;
+        let changes = group_config_changes(source, local, group)?;
         let mut refusals = Vec::new();
         if !changes.is_empty()
             && local
@@ -82,7 +82,7 @@ impl Follower {
                 && !target.is_empty()
                 && !topics
                     .iter()
-                    .any(|one| one.name == full_name(tenant, target))
+                    .any(|one| one.name == qualified_name(tenant, target))
             {
                 refusals.push(format!(
                     "the link lacks its dead-letter topic {target:?}, so set one before a switch"
@@ -105,7 +105,11 @@ impl Follower {
 }
 
 /// What gives a group the source's values. Settings that the source does not know stay.
-fn differences(source: &mut Client, local: &mut Client, group: &str) -> Result<Vec<ConfigChange>> {
+fn group_config_changes(
+    source: &mut Client,
+    local: &mut Client,
+    group: &str,
+) -> Result<Vec<ConfigChange>> {
     let owner = ConfigOwner::Group;
     let known = local.describe_configs_of(owner, group, false)?;
     let changes = source

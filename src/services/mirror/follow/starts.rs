@@ -2,24 +2,24 @@
 
 use streambus_client::mirror::MirrorState;
 
-use super::{Follower, Survey};
+use super::{LinkFollower, RoundSnapshot};
 use crate::error::Result;
-use crate::requests::{partitions_of, starts_now};
+use crate::requests::{available_log_starts, partitions_of};
 
-impl Follower {
+impl LinkFollower {
     /// Remembers which empty partitions must get offset 0. After a restart, nothing else tells one
     /// that retention has overtaken from one that is new.
-    pub(super) fn note_empty_partitions(&mut self, survey: &Survey) -> Result<()> {
+    pub(super) fn record_empty_partitions(&mut self, snapshot: &RoundSnapshot) -> Result<()> {
         let mut unknown = Vec::new();
-        for topic in &survey.topics {
+        for topic in &snapshot.topics {
             let (Some(source), Some(status)) = (
-                survey.source_of(topic),
+                snapshot.source_topic(topic),
                 self.status.topics.get_mut(&topic.name),
             ) else {
                 continue;
             };
             for partition in partitions_of(source) {
-                if survey
+                if snapshot
                     .local_ends
                     .get(&partition)
                     .is_some_and(|end| end.0 > 0)
@@ -30,7 +30,7 @@ impl Follower {
                 }
             }
         }
-        let starts = starts_now(self.source.client()?, &unknown);
+        let starts = available_log_starts(self.source.client()?, &unknown);
         for (partition, _) in starts.into_iter().filter(|(_, start)| start.0 == 0) {
             self.status
                 .topics
@@ -43,17 +43,17 @@ impl Follower {
     }
 
     /// Deletes what the source has deleted. A topic that was overtaken keeps its records.
-    pub(super) fn follow_deletions(&mut self, survey: &Survey) -> Result<Vec<String>> {
-        let mut topics = survey.topics.clone();
+    pub(super) fn follow_deletions(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<String>> {
+        let mut topics = snapshot.topics.clone();
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
-        let partitions = survey.partitions(&topics);
+        let partitions = snapshot.partitions(&topics);
         let local = self.local.client()?;
-        let (theirs, mut gaps) = self
+        let (source_starts, mut gaps) = self
             .source
             .client()?
             .impatiently(|client| client.start_offsets(&partitions))
             .partial();
-        let (ours, here) = local
+        let (local_starts, here) = local
             .impatiently(|client| client.start_offsets(&partitions))
             .partial();
         gaps.extend(here);
@@ -61,9 +61,9 @@ impl Follower {
             .iter()
             .map(|gap| format!("deletions do not follow in {gap}"))
             .collect();
-        for (partition, start) in theirs {
-            if ours.get(&partition).is_some_and(|own| *own < start)
-                && survey.local_ends.get(&partition) >= Some(&start)
+        for (partition, start) in source_starts {
+            if local_starts.get(&partition).is_some_and(|own| *own < start)
+                && snapshot.local_ends.get(&partition) >= Some(&start)
             {
                 notes.extend(
                     local

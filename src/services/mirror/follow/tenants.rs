@@ -11,10 +11,10 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeMirrorsRequest;
 use streambus_proto::tenant::{Quota, TenantStatus};
 
-use super::Follower;
+use super::LinkFollower;
 use crate::error::Result;
-use crate::options::{latest, topics_of};
-use crate::requests::{across_tenants, within_tenant};
+use crate::options::{latest_mirrors, topics_of_link};
+use crate::requests::{all_tenants_client, tenant_client};
 use crate::settings::tenant_of;
 use crate::{identity, status};
 
@@ -24,15 +24,15 @@ const COUNTED_EVERY: Duration = Duration::from_mins(5);
 /// Each reading of the credentials is an event in the source's audit log.
 const USERS_EVERY: Duration = Duration::from_secs(30);
 /// The tenants whose connections stay open. The others connect for each visit.
-const VISITS_MAX: usize = 64;
+const CONNECTED_TENANTS_MAX: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Tenants {
     /// Those that are the same tenant on both sides.
-    pub(super) carried: BTreeSet<String>,
+    pub(super) followed: BTreeSet<String>,
     pub(super) users_compared: Option<Instant>,
     /// A client of the source and one of this cluster, within a tenant.
-    visits: BTreeMap<String, (Client, Client)>,
+    clients: BTreeMap<String, (Client, Client)>,
 }
 
 /// What the link has made here. It changes no other tenant, and deletes no other user.
@@ -42,7 +42,7 @@ struct CopiedTenants {
     users: BTreeSet<String>,
 }
 
-fn change_to(tenant: &TenantDescription) -> TenantChange {
+fn change_to_match(tenant: &TenantDescription) -> TenantChange {
     TenantChange {
         name: Some(tenant.name.clone()),
         status: Some(tenant.status),
@@ -52,31 +52,34 @@ fn change_to(tenant: &TenantDescription) -> TenantChange {
     }
 }
 
-impl Follower {
+impl LinkFollower {
     /// The default tenant, and those that follow.
     pub(super) fn all_tenants(&self) -> Vec<Option<String>> {
         [None]
             .into_iter()
-            .chain(self.tenants.carried.iter().cloned().map(Some))
+            .chain(self.tenants.followed.iter().cloned().map(Some))
             .collect()
     }
 
     /// Clients of the source and of this cluster for the groups and ACLs of a tenant.
-    pub(super) fn visit(&mut self, tenant: Option<&str>) -> Result<(&mut Client, &mut Client)> {
+    pub(super) fn clients_for(
+        &mut self,
+        tenant: Option<&str>,
+    ) -> Result<(&mut Client, &mut Client)> {
         let source = self.source.client()?;
         let local = self.local.client()?;
-        let visits = &mut self.tenants.visits;
+        let clients = &mut self.tenants.clients;
         let Some(id) = tenant else {
             return Ok((source, local));
         };
-        let pair = match visits.remove(id) {
+        let pair = match clients.remove(id) {
             Some(pair) => pair,
-            None => (within_tenant(source, id)?, within_tenant(local, id)?),
+            None => (tenant_client(source, id)?, tenant_client(local, id)?),
         };
-        if visits.len() >= VISITS_MAX {
-            visits.pop_last();
+        if clients.len() >= CONNECTED_TENANTS_MAX {
+            clients.pop_last();
         }
-        let (source, local) = visits.entry(id.to_owned()).or_insert(pair);
+        let (source, local) = clients.entry(id.to_owned()).or_insert(pair);
         Ok((source, local))
     }
 
@@ -91,10 +94,11 @@ impl Follower {
             .map(|it| (it.id.clone(), it))
             .inserted();
         // A tenant of the same id may be another customer, unless both share a topic.
-        let (mirrors, mut shares_topic) = (latest(local, false)?, BTreeMap::<&str, bool>::new());
+        let (mirrors, mut shares_topic) =
+            (latest_mirrors(local, false)?, BTreeMap::<&str, bool>::new());
         let at_source: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).inserted();
         let mut mirroring = BTreeSet::new();
-        for topic in topics_of(&mirrors, &self.link.name) {
+        for topic in topics_of_link(&mirrors, &self.link.name) {
             if let Some(id) = tenant_of(&topic.name) {
                 *shares_topic.entry(id).or_default() |= at_source.contains(&topic.source.topic_id);
                 mirroring.extend(topic.state.is_mirror().then_some(id));
@@ -130,9 +134,9 @@ impl Follower {
             notes.push(format!("tenant {id} is left out: {why}"));
             false
         });
-        let carried: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).inserted();
-        self.tenants.carried.retain(|id| carried.contains(id));
-        after.tenants.extend(carried.iter().cloned());
+        let followed: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).inserted();
+        self.tenants.followed.retain(|id| followed.contains(id));
+        after.tenants.extend(followed.iter().cloned());
         if after != before {
             status::write(local, &key, &after)?;
         }
@@ -140,18 +144,18 @@ impl Follower {
             local.alter_tenant(
                 &tenant.id,
                 !ours.contains_key(&tenant.id),
-                &change_to(tenant),
+                &change_to_match(tenant),
                 false,
             )?;
         }
-        if carried != self.tenants.carried
+        if followed != self.tenants.followed
             || self
                 .tenants
                 .users_compared
                 .is_none_or(|at| at.elapsed() > USERS_EVERY)
         {
-            self.follow_users(view, &carried, (&key, after))?;
-            (self.tenants.carried, self.tenants.users_compared) = (carried, Some(Instant::now()));
+            self.follow_users(view, &followed, (&key, after))?;
+            (self.tenants.followed, self.tenants.users_compared) = (followed, Some(Instant::now()));
         }
         Ok(notes)
     }
@@ -165,7 +169,7 @@ impl Follower {
         let local = self.local.client()?;
         let mut theirs = self.source.client()?.export_credentials()?;
         let mut ours = local.export_credentials()?;
-        identity::confirm(self.source.client()?, view)?;
+        identity::confirm_same_cluster(self.source.client()?, view)?;
         let is_carried = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
         for side in [&mut theirs, &mut ours] {
             side.retain(|name, _| is_carried(name));
@@ -207,11 +211,11 @@ impl Follower {
         {
             local.import_credentials(name, credentials)?;
         }
-        self.note("users", notes);
+        self.set_notes("users", notes);
         Ok(())
     }
 
-    pub(super) fn note_tenants(&mut self) {
+    pub(super) fn note_uncopied_tenants(&mut self) {
         if self
             .tenants_counted
             .is_some_and(|at| at.elapsed() < COUNTED_EVERY)
@@ -219,20 +223,20 @@ impl Follower {
             return;
         }
         self.tenants_counted = Some(Instant::now());
-        if let Ok(count) = self.topics_of_tenants() {
+        if let Ok(count) = self.count_tenant_topics() {
             let note = format!(
                 "topics of the source's tenants are left out ({count}): --tenants copies them"
             );
-            self.note("tenants", (count > 0).then_some(note).into_iter().collect());
+            self.set_notes("tenants", (count > 0).then_some(note).into_iter().collect());
         }
     }
 
     /// Fails for Kafka, which has no tenants. Only an operator of the source sees any.
-    fn topics_of_tenants(&mut self) -> Result<usize> {
+    fn count_tenant_topics(&mut self) -> Result<usize> {
         self.source
             .client()?
             .version_of::<DescribeMirrorsRequest<'_>>(None)?;
-        let mut client = across_tenants(self.source.client()?)?;
+        let mut client = all_tenants_client(self.source.client()?)?;
         let topics = client.metadata(None)?.topics;
         Ok(topics
             .iter()

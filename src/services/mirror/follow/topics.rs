@@ -22,21 +22,23 @@ use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::validation::CONTEXT as SCHEMA_CONTEXT;
 use streambus_settings::{Setting, caching, shares, table, tiering};
 
-use super::quotas::above_quotas;
-use super::schemas::{clash, is_copied, is_unused, other_registries};
-use super::{Follower, Survey};
+use super::quotas::with_quotas_lifted;
+use super::schemas::{
+    conflicting_registries, is_mirrored, is_never_written, registry_conflict_note,
+};
+use super::{LinkFollower, RoundSnapshot};
 use crate::error::{MirrorError, Result};
-use crate::options::topics_of;
-use crate::requests::full_name;
-use crate::settings::{SCHEMAS_TOPIC, Selection, holds_schemas, tenant_of};
+use crate::options::topics_of_link;
+use crate::requests::qualified_name;
+use crate::settings::{LinkSelection, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 
 /// A broker that has just started may not list a topic yet.
 const MISSING_FOR: Duration = Duration::from_secs(5);
 /// The most topics that one round creates, so that the status stays fresh.
 const CREATED_AT_ONCE: usize = 200;
 /// The protocol's numbers for a setting of the topic itself, and for a default.
-const OWN: i8 = 1;
-const DEFAULT: i8 = 5;
+const TOPIC_CONFIG: i8 = 1;
+const DEFAULT_CONFIG: i8 = 5;
 
 /// The topics of a source that a link is to create, and why it leaves others out.
 pub(crate) struct TopicPlan<'v> {
@@ -45,12 +47,12 @@ pub(crate) struct TopicPlan<'v> {
 }
 
 /// Decides about each topic of the source that the link selects and does not have yet.
-pub(crate) fn plan<'v>(
+pub(crate) fn plan_new_topics<'v>(
     (local, mirrors): (&mut Client, &Mirrors),
     (source, view): (&mut Client, &'v ClusterView),
-    (link, selection): (&str, &Selection),
+    (link, selection): (&str, &LinkSelection),
 ) -> Result<TopicPlan<'v>> {
-    let own: BTreeSet<&str> = topics_of(mirrors, link)
+    let own: BTreeSet<&str> = topics_of_link(mirrors, link)
         .iter()
         .map(|it| it.name.as_str())
         .inserted();
@@ -65,28 +67,33 @@ pub(crate) fn plan<'v>(
         let message = "the source is this cluster; create the link on the cluster that gets the copies, with the other one as its source";
         return Err(MirrorError::Conflict(message.to_owned()));
     }
-    let copying = topics_of(mirrors, link)
+    let copying = topics_of_link(mirrors, link)
         .into_iter()
         .filter(|it| it.state.is_mirror());
     let copying = copying.map(|it| &*it.name).chain(names);
-    let mut others = other_registries((local, mirrors), view, copying)?;
-    let mut returning = BTreeSet::new();
-    if !wanted.is_empty() || !others.is_empty() {
-        returning = mirrors_of(source, here.cluster_id.as_deref())?;
+    let mut conflicting = conflicting_registries((local, mirrors), view, copying)?;
+    let mut mirrored_from_here = BTreeSet::new();
+    if !wanted.is_empty() || !conflicting.is_empty() {
+        mirrored_from_here = topics_mirrored_from(source, here.cluster_id.as_deref())?;
     }
-    others.retain(|name| !returning.contains(name));
-    let (mut new, mut notes): (_, Vec<_>) =
-        (Vec::new(), others.iter().map(|name| clash(name)).collect());
+    conflicting.retain(|name| !mirrored_from_here.contains(name));
+    let (mut new, mut notes): (_, Vec<_>) = (
+        Vec::new(),
+        conflicting
+            .iter()
+            .map(|name| registry_conflict_note(name))
+            .collect(),
+    );
     let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).inserted();
     for topic in wanted
         .into_iter()
-        .filter(|topic| !returning.contains(&*topic.name))
+        .filter(|topic| !mirrored_from_here.contains(&*topic.name))
     {
         let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
         match existing.get(&*topic.name) {
-            Some(own) if holds_schemas(&own.name) && is_copied(mirrors, topic) => {}
-            Some(own) if others.iter().any(|name| **name == *own.name) => {}
-            Some(own) if holds_schemas(&own.name) && !has_state && is_unused(local, own) => new.push(topic),
+            Some(own) if is_schemas_topic(&own.name) && is_mirrored(mirrors, topic) => {}
+            Some(own) if conflicting.iter().any(|name| **name == *own.name) => {}
+            Some(own) if is_schemas_topic(&own.name) && !has_state && is_never_written(local, own) => new.push(topic),
             Some(_) => notes.push(format!(
                 "topic {} is left out: this cluster has a topic of that name; delete that one, or exclude it",
                 topic.name
@@ -98,14 +105,19 @@ pub(crate) fn plan<'v>(
         Some(format!(
             "topic {} is left out: {}",
             it.name,
-            selection.refusal(&it.name).filter(|_| !it.is_internal)?
+            selection
+                .reason_left_out(&it.name)
+                .filter(|_| !it.is_internal)?
         ))
     }));
     Ok(TopicPlan { new, notes })
 }
 
 /// The topics that a source mirrors from this cluster. Copying them back would be a loop.
-pub(crate) fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<BTreeSet<String>> {
+pub(crate) fn topics_mirrored_from(
+    source: &mut Client,
+    cluster: Option<&str>,
+) -> Result<BTreeSet<String>> {
     let topics = match source.describe_mirrors(&MirrorQuery::default()) {
         Ok(mirrors) => mirrors.topics,
         // Kafka has no mirrors, and a user may lack the right to see them. No loop can form even
@@ -123,12 +135,12 @@ pub(crate) fn mirrors_of(source: &mut Client, cluster: Option<&str>) -> Result<B
 }
 
 /// The settings of a source that its mirror must have.
-fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
+fn configs_to_copy(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
     let entries = source.entries().iter().filter(|one| {
         // Without the hold of a restored topic, its mirror would delete what the source keeps.
-        let is_chosen =
-            (one.name == EFFECTIVE_IF_CHOSEN && one.source != DEFAULT) || one.name == RESTORE_HOLD;
-        (one.source == OWN || is_chosen || EFFECTIVE.contains(&&*one.name))
+        let is_chosen = (one.name == EFFECTIVE_IF_CHOSEN && one.source != DEFAULT_CONFIG)
+            || one.name == RESTORE_HOLD;
+        (one.source == TOPIC_CONFIG || is_chosen || EFFECTIVE.contains(&&*one.name))
             && !is_placement(&one.name)
     });
     entries.filter_map(|one| Some((one, one.value.as_ref()?)))
@@ -136,26 +148,28 @@ fn carried(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> 
 
 /// Whether a setting has the value that each topic has by default. The default of a tenant's topic
 /// may be another one.
-fn is_built_in(entry: &ConfigEntry) -> bool {
+fn is_built_in_default(entry: &ConfigEntry) -> bool {
     let built_in = table::topic(&entry.name).and_then(Setting::default_text);
-    entry.source == DEFAULT && built_in.as_deref() == entry.value.as_deref()
+    entry.source == DEFAULT_CONFIG && built_in.as_deref() == entry.value.as_deref()
 }
 
 /// The changes that make the settings of a mirror those of its source. A topic lists the settings
 /// of validation only if it has them, so either side may lack a name.
-fn changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<ConfigChange> {
-    let lacking = carried(source).filter(|(theirs, value)| {
-        mirror.value(&theirs.name) != Some(value)
-            || (theirs.source == OWN && mirror.own().all(|own| own.name != theirs.name))
+fn config_changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<ConfigChange> {
+    let lacking = configs_to_copy(source).filter(|(source_entry, value)| {
+        mirror.value(&source_entry.name) != Some(value)
+            || (source_entry.source == TOPIC_CONFIG
+                && mirror.own().all(|own| own.name != source_entry.name))
     });
     // Kafka knows no validation, so there a guard that was set here stays.
     let surplus = mirror.entries().iter().filter(|own| {
-        (own.source == OWN || own.name == RESTORE_HOLD)
+        (own.source == TOPIC_CONFIG || own.name == RESTORE_HOLD)
             && !is_placement(&own.name)
             && (!is_kafka || source.value(&own.name).is_some())
-            && carried(source).all(|(theirs, _)| theirs.name != own.name)
+            && configs_to_copy(source).all(|(source_entry, _)| source_entry.name != own.name)
     });
-    let set = lacking.map(|(theirs, value)| (theirs, ConfigOperation::Set(value.clone())));
+    let set =
+        lacking.map(|(source_entry, value)| (source_entry, ConfigOperation::Set(value.clone())));
     set.chain(surplus.map(|own| (own, ConfigOperation::Delete)))
         .map(|(entry, operation)| ConfigChange {
             name: entry.name.clone(),
@@ -180,7 +194,7 @@ fn refusal_note(setting: &str, mirror: &ConfigSet, error: &ClientError) -> Strin
     }
 }
 
-impl Follower {
+impl LinkFollower {
     /// Returns whether it changed any topic.
     pub(super) fn follow_topics(
         &mut self,
@@ -189,18 +203,18 @@ impl Follower {
         is_paused: bool,
     ) -> Result<bool> {
         let link = Arc::clone(&self.link);
-        let TopicPlan { mut new, mut notes } = plan(
+        let TopicPlan { mut new, mut notes } = plan_new_topics(
             (self.local.client()?, mirrors),
             (self.source.client()?, view),
             (&link.name, &link.selection),
         )?;
         // A topic needs its tenant, and must not be open for a moment without its denies.
-        let lacks_acls = !new.is_empty() && !is_paused && !self.follow_rights(view);
+        let lacks_acls = !new.is_empty() && !is_paused && !self.follow_tenants_and_acls(view);
         self.has_new_topics = !new.is_empty();
         if lacks_acls && link.settings.acls {
             if new.iter().any(|it| tenant_of(&it.name).is_none()) {
                 let why = "new topics wait for their ACLs; the link's user must describe the source's cluster";
-                link.failed(&MirrorError::Conflict(why.to_owned()));
+                link.record_failure(&MirrorError::Conflict(why.to_owned()));
             }
             let exposed = new.extract_if(.., |it| tenant_of(&it.name).is_none());
             notes.extend(exposed.map(|topic| {
@@ -212,27 +226,27 @@ impl Follower {
         }
         let mut room = if is_paused { 0..0 } else { 0..CREATED_AT_ONCE };
         let waiting = new.extract_if(.., |it| {
-            tenant_of(&it.name).is_some_and(|id| !self.tenants.carried.contains(id))
+            tenant_of(&it.name).is_some_and(|id| !self.tenants.followed.contains(id))
                 || room.next().is_none()
         });
         notes.extend(waiting.map(|topic| format!("topic {} is not mirrored yet", topic.name)));
         let names = new.iter().map(|topic| topic.name.to_string());
-        self.fronts.created.extend(names);
+        self.log_starts.created.extend(names);
         let local = self.local.client()?;
-        let mut has_changed = create_all(
+        let mut has_changed = create_mirror_topics(
             local,
             (self.source.client()?, view),
-            (&link.name, link.settings.context()),
+            (&link.name, link.settings.schema_context_override()),
             &new,
             &mut notes,
         )?;
         if is_paused {
-            self.missing.clear();
+            self.missing_since.clear();
         } else {
             has_changed |= self.follow_known_topics(view, mirrors, &mut notes)?;
         }
-        notes.extend(link.settings.unlisted_topics(view));
-        self.note("topics", notes);
+        notes.extend(link.settings.unlisted_topic_notes(view));
+        self.set_notes("topics", notes);
         Ok(has_changed)
     }
 
@@ -246,10 +260,10 @@ impl Follower {
         let link = &self.link;
         let local = self.local.client()?;
         let mut has_changed = false;
-        let mut missing = std::mem::take(&mut self.missing);
+        let mut missing = std::mem::take(&mut self.missing_since);
         let sources: BTreeMap<&str, &Topic> =
             view.topics.iter().map(|it| (&*it.name, it)).inserted();
-        for topic in topics_of(mirrors, &link.name) {
+        for topic in topics_of_link(mirrors, &link.name) {
             if topic.state != MirrorState::Mirroring {
                 continue;
             }
@@ -266,7 +280,7 @@ impl Follower {
             let outcome = match sources.get(topic.name.as_str()) {
                 None => match missing.remove(&topic.name).unwrap_or_else(Instant::now) {
                     since if since.elapsed() < MISSING_FOR => {
-                        self.missing.insert(topic.name.clone(), since);
+                        self.missing_since.insert(topic.name.clone(), since);
                         Ok(())
                     }
                     _ => stop(
@@ -277,9 +291,9 @@ impl Follower {
                 Some(source) if source.id != topic.source.topic_id => {
                     stop(PullStop::Recreated.to_string())
                 }
-                Some(source) if count(source) > topic.partition_count => {
+                Some(source) if partition_count(source) > topic.partition_count => {
                     has_changed = true;
-                    grow(local, source)
+                    add_partitions(local, source)
                 }
                 Some(_) => Ok(()),
             };
@@ -291,11 +305,11 @@ impl Follower {
     }
 
     /// Returns notes.
-    pub(super) fn follow_settings(&mut self, survey: &Survey) -> Result<Vec<String>> {
+    pub(super) fn follow_settings(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<String>> {
         let is_followed = |topic: &&MirroredTopic| {
-            topic.state == MirrorState::Mirroring && survey.source_of(topic).is_some()
+            topic.state == MirrorState::Mirroring && snapshot.source_topic(topic).is_some()
         };
-        let names = survey
+        let names = snapshot
             .topics
             .iter()
             .filter(is_followed)
@@ -324,9 +338,9 @@ impl Follower {
             let Some(source) = sources.get(&name) else {
                 continue;
             };
-            let mut wanted = changes(source, &own, is_kafka);
+            let mut wanted = config_changes(source, &own, is_kafka);
             let has_schemas = names
-                .binary_search(&&*full_name(tenant_of(&name), SCHEMAS_TOPIC))
+                .binary_search(&&*qualified_name(tenant_of(&name), SCHEMAS_TOPIC))
                 .is_ok();
             // Only this cluster knows into which context the source's schemas were imported.
             if !has_schemas && own.own().any(|one| one.name == SCHEMA_CONTEXT) {
@@ -347,11 +361,14 @@ impl Follower {
             // One setting that this cluster refuses must not keep the others out.
             for one in wanted.chunks(1) {
                 let alter = |local: &mut Client| local.alter_configs(&topic, one, false);
-                let refused =
-                    match above_quotas(local, (tenant_of(&name), &[Quota::RetentionMs]), alter) {
-                        Err(error) if error.may_pass() => return Err(error.into()),
-                        outcome => outcome.err(),
-                    };
+                let refused = match with_quotas_lifted(
+                    local,
+                    (tenant_of(&name), &[Quota::RetentionMs]),
+                    alter,
+                ) {
+                    Err(error) if error.may_pass() => return Err(error.into()),
+                    outcome => outcome.err(),
+                };
                 notes.extend(refused.map(|error| refusal_note(&one[0].name, &own, &error)));
             }
         }
@@ -359,20 +376,20 @@ impl Follower {
     }
 }
 
-fn grow(local: &mut Client, source: &Topic) -> Result<(), ClientError> {
-    above_quotas(
+fn add_partitions(local: &mut Client, source: &Topic) -> Result<(), ClientError> {
+    with_quotas_lifted(
         local,
         (tenant_of(&source.name), &[Quota::Partitions]),
-        |local| local.create_partitions(&source.name, count(source), &[], false),
+        |local| local.create_partitions(&source.name, partition_count(source), &[], false),
     )
 }
 
-fn count(topic: &Topic) -> i32 {
+fn partition_count(topic: &Topic) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }
 
 /// Returns whether it created any mirror. Each of the others gets a note.
-fn create_all(
+fn create_mirror_topics(
     local: &mut Client,
     (source, view): (&mut Client, &ClusterView),
     (link, context): (&str, Option<&str>),
@@ -397,9 +414,9 @@ fn create_all(
         let Some(configs) = found.get(&*topic.name) else {
             continue;
         };
-        let context = context.filter(|_| !holds_schemas(&topic.name));
+        let context = context.filter(|_| !is_schemas_topic(&topic.name));
         let in_context = context.map(|context| with_context(configs, context));
-        match create(local, topic, source, in_context.as_ref().unwrap_or(configs)) {
+        match create_mirror_topic(local, topic, source, in_context.as_ref().unwrap_or(configs)) {
             Ok(()) => has_changed = true,
             Err(error) => {
                 notes.push(format!("topic {} cannot be created: {error}", topic.name));
@@ -416,7 +433,7 @@ fn with_context(configs: &ConfigSet, context: &str) -> ConfigSet {
     entries.push(ConfigEntry {
         name: SCHEMA_CONTEXT.to_owned(),
         value: Some(context.to_owned()),
-        source: OWN,
+        source: TOPIC_CONFIG,
         read_only: false,
         is_sensitive: false,
         documentation: None,
@@ -425,7 +442,7 @@ fn with_context(configs: &ConfigSet, context: &str) -> ConfigSet {
 }
 
 /// Creates a mirror with the settings that it needs before its first record. The others follow.
-pub(crate) fn create(
+pub(crate) fn create_mirror_topic(
     local: &mut Client,
     topic: &Topic,
     source: MirrorSource,
@@ -433,13 +450,16 @@ pub(crate) fn create(
 ) -> Result<()> {
     let existing = local.metadata(Some(&[&topic.name]))?.topics.pop();
     let change = match existing {
-        Some(own) if holds_schemas(&own.name) && is_unused(local, &own) => MirrorChange::Cut {
-            source,
-            offsets: vec![Offset(0); own.partitions.len()],
-        },
+        Some(own) if is_schemas_topic(&own.name) && is_never_written(local, &own) => {
+            MirrorChange::Cut {
+                source,
+                offsets: vec![Offset(0); own.partitions.len()],
+            }
+        }
         _ => {
-            let needed = carried(configs).filter(|(one, value)| {
-                !is_built_in(one) && streambus_settings::topics::check(&one.name, value).is_ok()
+            let needed = configs_to_copy(configs).filter(|(one, value)| {
+                !is_built_in_default(one)
+                    && streambus_settings::topics::check(&one.name, value).is_ok()
             });
             // A cluster that is not finalized would refuse the whole topic for one of these.
             let has_holds = local.cluster_version()? >= Some(6);
@@ -450,7 +470,7 @@ pub(crate) fn create(
             });
             MirrorChange::Create {
                 source,
-                partitions: count(topic),
+                partitions: partition_count(topic),
                 replication_factor: None,
                 configs: needed
                     .map(|(one, value)| (one.name.clone(), value.clone()))
@@ -459,7 +479,7 @@ pub(crate) fn create(
         }
     };
     let quotas = [Quota::Topics, Quota::Partitions, Quota::RetentionMs];
-    Ok(above_quotas(
+    Ok(with_quotas_lifted(
         local,
         (tenant_of(&topic.name), &quotas),
         |local| local.alter_mirror(&topic.name, &change, false),
@@ -476,12 +496,12 @@ mod tests {
             let entry = ConfigEntry {
                 name: "retention.ms".to_owned(),
                 value: Some(value.to_owned()),
-                source: DEFAULT,
+                source: DEFAULT_CONFIG,
                 read_only: false,
                 is_sensitive: false,
                 documentation: None,
             };
-            assert_eq!(is_built_in(&entry), expected, "{value}");
+            assert_eq!(is_built_in_default(&entry), expected, "{value}");
         }
     }
 
@@ -490,20 +510,45 @@ mod tests {
         let set = |value: &str| Some(ConfigOperation::Set(value.to_owned()));
         // A setting, its value and origin at the source and in the mirror, and the change.
         for (name, source, mirror, expected) in [
-            ("segment.ms", ("1", OWN), ("2", DEFAULT), set("1")),
-            ("segment.ms", ("1", OWN), ("1", OWN), None),
-            ("segment.ms", ("1", DEFAULT), ("2", DEFAULT), None),
             (
                 "segment.ms",
-                ("1", DEFAULT),
-                ("2", OWN),
+                ("1", TOPIC_CONFIG),
+                ("2", DEFAULT_CONFIG),
+                set("1"),
+            ),
+            ("segment.ms", ("1", TOPIC_CONFIG), ("1", TOPIC_CONFIG), None),
+            (
+                "segment.ms",
+                ("1", DEFAULT_CONFIG),
+                ("2", DEFAULT_CONFIG),
+                None,
+            ),
+            (
+                "segment.ms",
+                ("1", DEFAULT_CONFIG),
+                ("2", TOPIC_CONFIG),
                 Some(ConfigOperation::Delete),
             ),
-            ("retention.ms", ("-1", 4), ("7", DEFAULT), set("-1")),
-            ("retention.ms", ("7", DEFAULT), ("1", 4), set("7")),
-            ("retention.ms", ("7", DEFAULT), ("7", OWN), None),
-            ("min.insync.replicas", ("3", OWN), ("1", DEFAULT), None),
-            ("min.insync.replicas", ("1", DEFAULT), ("2", OWN), None),
+            ("retention.ms", ("-1", 4), ("7", DEFAULT_CONFIG), set("-1")),
+            ("retention.ms", ("7", DEFAULT_CONFIG), ("1", 4), set("7")),
+            (
+                "retention.ms",
+                ("7", DEFAULT_CONFIG),
+                ("7", TOPIC_CONFIG),
+                None,
+            ),
+            (
+                "min.insync.replicas",
+                ("3", TOPIC_CONFIG),
+                ("1", DEFAULT_CONFIG),
+                None,
+            ),
+            (
+                "min.insync.replicas",
+                ("1", DEFAULT_CONFIG),
+                ("2", TOPIC_CONFIG),
+                None,
+            ),
         ] {
             let configs = |(value, origin): (&str, i8)| {
                 let entry = ConfigEntry {
@@ -516,7 +561,7 @@ mod tests {
                 };
                 ConfigSet::new(ConfigOwner::Topic, vec![entry])
             };
-            let found = changes(&configs(source), &configs(mirror), false).pop();
+            let found = config_changes(&configs(source), &configs(mirror), false).pop();
             assert_eq!(
                 found.map(|it| it.operation),
                 expected,

@@ -4,14 +4,14 @@ use std::sync::{Arc, Mutex};
 
 use streambus_client::blocking::Client;
 
-use super::Follower;
-use crate::compare::compare;
+use super::LinkFollower;
+use crate::compare::compare_topic;
 use crate::error::Result;
-use crate::follow::mirrors_of;
-use crate::link::{ActiveLink, Local, lock, spawn};
-use crate::options::{Job, LinkOptions, find, latest, topics_of};
+use crate::follow::topics_mirrored_from;
+use crate::link::{ActiveLink, LocalClient, lock, spawn};
+use crate::options::{Job, LinkOptions, find_link, latest_mirrors, topics_of_link};
 use crate::pattern::Pattern;
-use crate::settings::holds_schemas;
+use crate::settings::is_schemas_topic;
 use crate::source::connect;
 use crate::status::{JobState, JobStatus, TopicVerdict};
 
@@ -23,18 +23,18 @@ pub(super) struct Verification {
 
 impl Verification {
     fn start(link: &Arc<ActiveLink>, job: &Job, local: &mut Client) -> Result<Verification> {
-        let chosen = Pattern::or_all(job.topics.as_deref())?;
-        let mirrors = latest(local, true)?;
+        let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
+        let mirrors = latest_mirrors(local, true)?;
         let mut source = connect(&link.settings, &link.security)?;
         let with_switched = job.topics.is_some()
-            || LinkOptions::of(find(&mirrors, &link.name)?)?
+            || LinkOptions::from_link(find_link(&mirrors, &link.name)?)?
                 .ending
                 .is_some();
-        let mut topics: Vec<_> = topics_of(&mirrors, &link.name)
+        let mut topics: Vec<_> = topics_of_link(&mirrors, &link.name)
             .into_iter()
             .cloned()
             .collect();
-        let mut known = mirrors_of(&mut source, local.router().cluster_id())?;
+        let mut known = topics_mirrored_from(&mut source, local.router().cluster_id())?;
         known.extend(topics.iter().map(|topic| topic.name.clone()));
         topics.retain(|topic| {
             chosen.matches(&topic.name) && (with_switched || topic.state.is_mirror())
@@ -42,7 +42,8 @@ impl Verification {
         let mut absent = source.metadata(None)?.topics;
         absent.retain(|it| {
             // With a context, the user has imported the schemas.
-            let is_imported = holds_schemas(&it.name) && link.settings.context().is_some();
+            let is_imported =
+                is_schemas_topic(&it.name) && link.settings.schema_context_override().is_some();
             !it.is_internal
                 && !is_imported
                 && link.selection.has_topic(&it.name)
@@ -61,12 +62,12 @@ impl Verification {
         let verdicts = Arc::downgrade(&verification.verdicts);
         let link = Arc::clone(link);
         spawn("mirror-verify", move || {
-            let mut local = Local::new(&link.entry);
-            let goes_on = || verdicts.strong_count() > 0;
+            let mut local = LocalClient::new(&link.entry);
+            let is_wanted = || verdicts.strong_count() > 0;
             for topic in topics {
                 let compared = local
                     .client()
-                    .and_then(|local| compare(&mut source, local, &topic, &goes_on));
+                    .and_then(|local| compare_topic(&mut source, local, &topic, &is_wanted));
                 let verdict = compared.unwrap_or_else(|error| TopicVerdict {
                     name: topic.name.clone(),
                     difference: Some(format!("it cannot be compared: {error}")),
@@ -82,8 +83,8 @@ impl Verification {
     }
 }
 
-impl Follower {
-    pub(super) fn verify(&mut self, job: &Job, status: &mut JobStatus) {
+impl LinkFollower {
+    pub(super) fn advance_verification(&mut self, job: &Job, status: &mut JobStatus) {
         let start = || Verification::start(&self.link, job, self.local.client()?);
         let verification = self.verification.take().map_or_else(start, Ok);
         let verification = match verification {

@@ -16,37 +16,42 @@ use streambus_proto::wire::Records;
 
 use super::slot::Slot;
 use crate::error::{MirrorError, Result};
-use crate::link::{ActiveLink, Local};
-use crate::source::Source;
+use crate::link::{ActiveLink, LocalClient};
+use crate::source::SourceClient;
 
 /// How long an append waits for the replicas, if it waits at all.
 const COMMIT_TIMEOUT_MS: i32 = 5_000;
-const REST_AFTER_FAILURE: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Duration = Duration::from_secs(1);
 /// More than the fields of one partition in a request.
 const FRAMING_BYTES: usize = 64;
 
 /// The batches for one partition.
-pub(super) struct Piece {
+pub(super) struct PendingAppend {
     pub(super) slot: Arc<Slot>,
     pub(super) generation: u64,
     pub(super) expected_end: Offset,
     /// Where an empty log begins.
     pub(super) log_start: Option<Offset>,
     /// Whether the first batch has records from before that.
-    pub(super) begins_early: bool,
+    pub(super) begins_before_log_start: bool,
     pub(super) fetched: FetchedBatches,
     /// What the mirror lacks of those.
     pub(super) bytes: Range<usize>,
 }
 
-impl Piece {
+impl PendingAppend {
     fn is_current(&self) -> bool {
         let state = self.slot.state();
         state.generation == self.generation && !state.needs_position
     }
 
     /// Whether its schema ids keep their meaning here. If not, the piece has failed.
-    fn has_fitting_ids(&self, link: &ActiveLink, local: &mut Local, source: &mut Source) -> bool {
+    fn check_schema_ids(
+        &self,
+        link: &ActiveLink,
+        local: &mut LocalClient,
+        source: &mut SourceClient,
+    ) -> bool {
         let topic = (&*self.slot.partition.topic, self.slot.local_id);
         let batches = &self.fetched.as_bytes()[self.bytes.clone()];
         let check = |local| {
@@ -54,7 +59,9 @@ impl Piece {
                 .check(link, (local, source), topic, batches)
         };
         let checked = local.client().and_then(check);
-        checked.map_err(|error| self.failed(link, &error)).is_ok()
+        checked
+            .map_err(|error| self.record_failure(link, &error))
+            .is_ok()
     }
 
     /// Returns the end of the log.
@@ -81,13 +88,18 @@ impl Piece {
         Ok(end)
     }
 
-    fn settle(&self, link: &ActiveLink, client: &mut Client, outcome: Result<Offset, ClientError>) {
+    fn record_outcome(
+        &self,
+        link: &ActiveLink,
+        client: &mut Client,
+        outcome: Result<Offset, ClientError>,
+    ) {
         let (partition, end) = match outcome {
             Ok(end) => (&self.slot.partition, end),
-            Err(error) => return self.failed(link, &error.into()),
+            Err(error) => return self.record_failure(link, &error.into()),
         };
         link.metrics.bytes.increment(self.bytes.len() as u64);
-        if let Some(start) = self.log_start.filter(|_| self.begins_early)
+        if let Some(start) = self.log_start.filter(|_| self.begins_before_log_start)
             && let Err(error) = client.trim_mirror(partition, start)
         {
             tracing::warn!(%partition, %error, "a mirror begins with records that its source has deleted");
@@ -98,7 +110,7 @@ impl Piece {
         }
     }
 
-    fn failed(&self, link: &ActiveLink, error: &MirrorError) {
+    fn record_failure(&self, link: &ActiveLink, error: &MirrorError) {
         let mut state = self.slot.state();
         if state.generation != self.generation {
             return;
@@ -107,84 +119,84 @@ impl Piece {
         match error.code() {
             Some(ErrorCode::InvalidRecord | ErrorCode::MessageTooLarge) => {
                 let from = self.expected_end;
-                state.stop = Some(format!(
+                state.stop_reason = Some(format!(
                     "the batches from offset {from} on cannot be stored: {error}"
                 ));
             }
             // The topic was paused or switched, or its leader has moved.
             Some(ErrorCode::PolicyViolation | ErrorCode::NotLeaderOrFollower) => {}
             _ => {
-                state.rests_until = Instant::now() + REST_AFTER_FAILURE;
-                link.failed(error);
+                state.retry_at = Instant::now() + RETRY_BACKOFF;
+                link.record_failure(error);
             }
         }
-        link.wake();
+        link.wake_dispatcher();
     }
 }
 
 /// The appender's thread. It ends with its fetcher.
-pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<Piece>>) {
-    let mut local = Local::new(&link.entry);
+pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<PendingAppend>>) {
+    let mut local = LocalClient::new(&link.entry);
     let mut bytes_max = None;
-    let mut source = Source::new(link.settings.source.clone(), link);
-    for mut pieces in arrivals {
-        pieces.retain(|piece| piece.is_current() && !link.is_over());
-        pieces.retain(|piece| piece.has_fitting_ids(link, &mut local, &mut source));
-        if pieces.is_empty() {
+    let mut source = SourceClient::new(link.settings.source.clone(), link);
+    for mut appends in arrivals {
+        appends.retain(|append| append.is_current() && !link.is_shut_down());
+        appends.retain(|append| append.check_schema_ids(link, &mut local, &mut source));
+        if appends.is_empty() {
             continue;
         }
         if let Err(error) = local
             .client()
-            .and_then(|client| append(link, client, &pieces, &mut bytes_max))
+            .and_then(|client| append_all(link, client, &appends, &mut bytes_max))
         {
-            for piece in &pieces {
-                piece.failed(link, &error);
+            for append in &appends {
+                append.record_failure(link, &error);
             }
         }
     }
 }
 
-fn append(
+fn append_all(
     link: &ActiveLink,
     client: &mut Client,
-    pieces: &[Piece],
+    appends: &[PendingAppend],
     bytes_max: &mut Option<usize>,
 ) -> Result<()> {
-    let bytes: usize = pieces
+    let bytes: usize = appends
         .iter()
-        .map(|piece| piece.bytes.len() + FRAMING_BYTES)
+        .map(|append| append.bytes.len() + FRAMING_BYTES)
         .sum();
     let limit = bytes_max.map_or_else(|| client.mirror_bytes_max(), Ok)?;
     if bytes > *bytes_max.insert(limit) {
-        for piece in pieces {
-            let outcome = piece.append_in_runs(client, limit);
-            piece.settle(link, client, outcome);
+        for append in appends {
+            let outcome = append.append_in_runs(client, limit);
+            append.record_outcome(link, client, outcome);
         }
         return Ok(());
     }
 
-    let partitions = pieces.iter().map(|piece| MirrorAppendPartition {
-        topic_id: piece.slot.local_id,
-        partition: piece.slot.partition.index,
-        expected_end: piece.expected_end.0,
-        log_start: piece.log_start.map_or(-1, |offset| offset.0),
+    let partitions = appends.iter().map(|append| MirrorAppendPartition {
+        topic_id: append.slot.local_id,
+        partition: append.slot.partition.index,
+        expected_end: append.expected_end.0,
+        log_start: append.log_start.map_or(-1, |offset| offset.0),
         trim_before: -1,
-        records: Records::Bytes(&piece.fetched.as_bytes()[piece.bytes.clone()]),
+        records: Records::Bytes(&append.fetched.as_bytes()[append.bytes.clone()]),
     });
     // A leader that dies with uncommitted batches loses nothing: the next one fetches them again.
     // But only committed records can be deleted.
-    let waits = pieces.iter().any(|piece| piece.begins_early);
+    let waits = appends.iter().any(|append| append.begins_before_log_start);
     let request = MirrorAppendRequest {
         timeout_ms: if waits { COMMIT_TIMEOUT_MS } else { 0 },
         partitions: partitions.collect(),
     };
     let appended = client.call(None, &request)?;
     let answer = appended.read()?;
-    for (piece, result) in pieces.iter().zip(&answer.partitions) {
-        let partition = &piece.slot.partition;
+    for (append, result) in appends.iter().zip(&answer.partitions) {
+        let partition = &append.slot.partition;
         let message = result.error_message.as_deref();
         let checked = ClientError::check(partition.to_string(), result.error_code, message);
-        piece.settle(link, client, checked.map(|()| Offset(result.log_end)));
+        append.record_outcome(link, client, checked.map(|()| Offset(result.log_end)));
     }
     Ok(())
 }

@@ -18,12 +18,12 @@ use streambus_proto::records::BatchHeader;
 use streambus_rules::mirror_pull::PullStep;
 use streambus_rules::throttle::{Rates, Throttle};
 
-use super::appender::{self, Piece};
-use super::slot::{Slot, Ticket};
+use super::appender::{self, PendingAppend};
+use super::slot::{Slot, SlotRequest};
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, lock, spawn};
 use crate::requests::now_ms;
-use crate::source::Source;
+use crate::source::SourceClient;
 
 /// How long the source waits for records. A partition that is new to a fetcher waits as long.
 const WAIT_MS: i32 = 500;
@@ -58,7 +58,7 @@ impl Default for Bandwidth {
 
 impl Bandwidth {
     /// The node's part of the limit is its part of the partitions.
-    pub(super) fn share(&self, rate: u64, own: usize, in_all: i32) {
+    pub(super) fn set_node_share(&self, rate: u64, own: usize, in_all: i32) {
         let part = u128::from(rate) * own as u128 / u128::from(in_all.unsigned_abs().max(1));
         self.rate.store(
             u64::try_from(part).unwrap_or(rate).max(1),
@@ -66,7 +66,7 @@ impl Bandwidth {
         );
     }
 
-    pub(super) fn split(&self, fetchers: usize) {
+    pub(super) fn set_fetcher_count(&self, fetchers: usize) {
         self.fetchers.store(fetchers.max(1), Ordering::Relaxed);
     }
 
@@ -83,8 +83,8 @@ impl Bandwidth {
     }
 
     /// Waits until the limit allows these bytes.
-    fn pay(&self, bytes: usize, link: &ActiveLink) {
-        while let Some(rate) = self.rate().filter(|_| !link.is_over()) {
+    fn wait_for_quota(&self, bytes: usize, link: &ActiveLink) {
+        while let Some(rate) = self.rate().filter(|_| !link.is_shut_down()) {
             let rates = Rates {
                 in_all: Some(rate),
                 to_follower: None,
@@ -99,7 +99,7 @@ impl Bandwidth {
 }
 
 type Assignment = Mutex<Vec<Arc<Slot>>>;
-type Tickets = Vec<(Arc<Slot>, Ticket)>;
+type SlotRequests = Vec<(Arc<Slot>, SlotRequest)>;
 
 /// The dispatcher's handle of a fetcher. Its threads end when this is dropped.
 pub(super) struct Fetcher(Arc<Assignment>);
@@ -117,11 +117,11 @@ impl Fetcher {
         spawn("mirror-append", move || appender::run(&appended, &arrivals))?;
         let fetching = FetchLoop {
             link: Arc::clone(link),
-            source: Source::new(address, link),
+            source: SourceClient::new(address, link),
             slots: Arc::downgrade(&slots),
             bandwidth: Arc::clone(bandwidth),
             deliveries,
-            first: 0,
+            first_slot: 0,
         };
         spawn("mirror-fetch", move || fetching.run())?;
         Ok(Fetcher(slots))
@@ -134,75 +134,75 @@ impl Fetcher {
 
 struct FetchLoop {
     link: Arc<ActiveLink>,
-    source: Source,
+    source: SourceClient,
     slots: Weak<Assignment>,
     bandwidth: Arc<Bandwidth>,
-    deliveries: SyncSender<Vec<Piece>>,
+    deliveries: SyncSender<Vec<PendingAppend>>,
     /// The partition that comes first in the next fetch: the one after the last that got bytes. So
     /// one with a backlog starves no other.
-    first: usize,
+    first_slot: usize,
 }
 
 /// The slots whose next request is of one kind.
-fn tickets(slots: &[Arc<Slot>], is_wanted: impl Fn(PullStep) -> bool) -> Tickets {
-    let wanted = |slot: &Arc<Slot>| {
-        let ticket = slot
+fn next_requests(slots: &[Arc<Slot>], is_wanted: impl Fn(PullStep) -> bool) -> SlotRequests {
+    let requests = |slot: &Arc<Slot>| {
+        let request = slot
             .state()
-            .ticket()
-            .filter(|ticket| is_wanted(ticket.step))?;
-        Some((Arc::clone(slot), ticket))
+            .next_request()
+            .filter(|request| is_wanted(request.step))?;
+        Some((Arc::clone(slot), request))
     };
-    slots.iter().filter_map(wanted).collect()
+    slots.iter().filter_map(requests).collect()
 }
 
 impl FetchLoop {
     fn run(mut self) {
-        while let Some(assigned) = self.slots.upgrade().filter(|_| !self.link.is_over()) {
+        while let Some(assigned) = self.slots.upgrade().filter(|_| !self.link.is_shut_down()) {
             let slots = lock(&assigned).clone();
             drop(assigned);
-            if let Err(error) = self.round(&slots) {
+            if let Err(error) = self.run_round(&slots) {
                 for slot in &*slots {
                     slot.state().pull.doubt();
                 }
-                self.link.failed(&error);
-                self.link.wake();
+                self.link.record_failure(&error);
+                self.link.wake_dispatcher();
             }
         }
     }
 
-    fn round(&mut self, slots: &[Arc<Slot>]) -> Result<()> {
-        self.compare(&tickets(slots, |step| {
+    fn run_round(&mut self, slots: &[Arc<Slot>]) -> Result<()> {
+        self.compare_leader_epochs(&next_requests(slots, |step| {
             matches!(step, PullStep::Compare { .. })
         }))?;
-        self.bound(&tickets(slots, |step| step == PullStep::Bound))?;
-        let mut wanted = tickets(slots, |step| matches!(step, PullStep::Fetch { .. }));
-        if wanted.is_empty() {
+        self.check_log_ranges(&next_requests(slots, |step| step == PullStep::Bound))?;
+        let mut requests = next_requests(slots, |step| matches!(step, PullStep::Fetch { .. }));
+        if requests.is_empty() {
             std::thread::sleep(IDLE_PAUSE);
             return Ok(());
         }
-        self.first %= wanted.len();
-        wanted.rotate_left(self.first);
-        self.learn_ends(&wanted)?;
-        self.fetch(&wanted)
+        self.first_slot %= requests.len();
+        requests.rotate_left(self.first_slot);
+        self.refresh_known_ends(&requests)?;
+        self.fetch(&requests)
     }
 
     /// The source has refused a partition.
-    fn refused(&self, error: &MirrorError) {
+    fn record_refusal(&self, error: &MirrorError) {
         self.link.metrics.failures.increment(1);
-        self.link.failed(error);
-        self.link.wake();
+        self.link.record_failure(error);
+        self.link.wake_dispatcher();
     }
 
-    fn report(&self, gaps: &[Gap]) {
+    fn record_unanswered(&self, gaps: &[Gap]) {
         for gap in gaps {
-            self.refused(&MirrorError::Conflict(format!(
+            self.record_refusal(&MirrorError::Conflict(format!(
                 "the source does not answer for {gap}"
             )));
         }
     }
 
-    fn compare(&mut self, wanted: &Tickets) -> Result<()> {
-        let question = |(slot, ticket): &(Arc<Slot>, Ticket)| match ticket.step {
+    fn compare_leader_epochs(&mut self, requests: &SlotRequests) -> Result<()> {
+        let to_query = |(slot, request): &(Arc<Slot>, SlotRequest)| match request.step {
             PullStep::Compare { current, last } => Some(EpochQuery {
                 partition: slot.partition.clone(),
                 current,
@@ -210,79 +210,83 @@ impl FetchLoop {
             }),
             _ => None,
         };
-        let questions: Vec<_> = wanted.iter().filter_map(question).collect();
-        if questions.is_empty() {
+        let queries: Vec<_> = requests.iter().filter_map(to_query).collect();
+        if queries.is_empty() {
             return Ok(());
         }
         let ends = self
             .source
-            .ask(|client| Ok(client.epoch_ends_at(None, &questions)?))?;
+            .request(|client| Ok(client.epoch_ends_at(None, &queries)?))?;
         let (ends, gaps) = ends.partial();
-        for (slot, ticket) in wanted {
+        for (slot, request) in requests {
             // The leader may be another one.
             slot.state().known_end = None;
             match ends.get(&slot.partition) {
                 Some(&(epoch, end)) => {
-                    slot.answer(*ticket, |it| it.pull.compared(epoch, end));
+                    slot.apply_response(*request, |it| it.pull.compared(epoch, end));
                 }
                 None => slot.state().pull.doubt(),
             }
         }
-        self.report(&gaps);
+        self.record_unanswered(&gaps);
         Ok(())
     }
 
-    fn bound(&mut self, wanted: &Tickets) -> Result<()> {
-        let (ranges, gaps) = self.ranges(wanted)?.partial();
-        for (slot, ticket) in wanted {
+    fn check_log_ranges(&mut self, requests: &SlotRequests) -> Result<()> {
+        let (ranges, gaps) = self.list_log_ranges(requests)?.partial();
+        for (slot, request) in requests {
             let range = ranges.get(&slot.partition);
             slot.state().known_end = range.map(|range| range.end);
             match range {
                 Some(range) => {
                     if slot
-                        .answer(*ticket, |it| it.pull.bounded(range.start, range.end))
+                        .apply_response(*request, |it| it.pull.bounded(range.start, range.end))
                         .is_none()
                     {
-                        self.link.wake();
+                        self.link.wake_dispatcher();
                     }
                 }
                 None => slot.state().pull.doubt(),
             }
         }
-        self.report(&gaps);
+        self.record_unanswered(&gaps);
         Ok(())
     }
 
     /// Asks a new leader where its logs end. One that does not know yet is fetched from anyway, and
     /// asked again in the next round.
-    fn learn_ends(&mut self, wanted: &Tickets) -> Result<()> {
-        let unsure = wanted
+    fn refresh_known_ends(&mut self, requests: &SlotRequests) -> Result<()> {
+        let unsure = requests
             .iter()
             .filter(|(slot, _)| slot.state().known_end.is_none());
-        let unsure: Tickets = unsure.cloned().collect();
-        let (ranges, _) = self.ranges(&unsure)?.partial();
+        let unsure: SlotRequests = unsure.cloned().collect();
+        let (ranges, _) = self.list_log_ranges(&unsure)?.partial();
         for (slot, _) in unsure {
             slot.state().known_end = ranges.get(&slot.partition).map(|range| range.end);
         }
         Ok(())
     }
 
-    fn ranges(&mut self, wanted: &Tickets) -> Result<Gathered<LogRanges>> {
-        if wanted.is_empty() {
+    fn list_log_ranges(&mut self, requests: &SlotRequests) -> Result<Gathered<LogRanges>> {
+        if requests.is_empty() {
             return Ok(Gathered::new(LogRanges::new(), Vec::new()));
         }
-        let partitions: Vec<TopicPartition> = wanted
+        let partitions: Vec<TopicPartition> = requests
             .iter()
             .map(|(slot, _)| slot.partition.clone())
             .collect();
-        self.source.ask(|client| {
+        self.source.request(|client| {
             Ok(client.log_ranges_at(None, &partitions, Isolation::ReadUncommitted)?)
         })
     }
 
-    fn fetch(&mut self, wanted: &Tickets) -> Result<()> {
-        let positions: Vec<_> = wanted.iter().filter_map(position).collect();
-        assert_eq!(positions.len(), wanted.len(), "each ticket is for a fetch");
+    fn fetch(&mut self, requests: &SlotRequests) -> Result<()> {
+        let positions: Vec<_> = requests.iter().filter_map(fetch_position).collect();
+        assert_eq!(
+            positions.len(),
+            requests.len(),
+            "each ticket is for a fetch"
+        );
         let bytes_max = self.bandwidth.fetch_bytes();
         let bounds = FetchBounds {
             wait_ms_max: WAIT_MS,
@@ -290,38 +294,40 @@ impl FetchLoop {
             bytes_max,
             partition_bytes_max: bytes_max,
         };
-        let outcomes = self.source.ask(|client| {
+        let outcomes = self.source.request(|client| {
             Ok(client.fetch_from(None, &positions, Isolation::ReadUncommitted, bounds)?)
         })?;
-        let mut pieces = Vec::new();
+        let mut appends = Vec::new();
         let mut served = 0;
-        for (place, ((slot, ticket), outcome)) in wanted.iter().zip(outcomes).enumerate() {
-            if let Some(piece) = outcome.and_then(|outcome| self.take(slot, *ticket, outcome)) {
-                pieces.push(piece);
+        for (place, ((slot, request), outcome)) in requests.iter().zip(outcomes).enumerate() {
+            if let Some(append) =
+                outcome.and_then(|outcome| self.handle_fetch_response(slot, *request, outcome))
+            {
+                appends.push(append);
                 served = place + 1;
             }
         }
-        if !pieces.is_empty() {
-            self.first += served;
-            let bytes = pieces.iter().map(|piece| piece.bytes.len()).sum();
-            self.bandwidth.pay(bytes, &self.link);
+        if !appends.is_empty() {
+            self.first_slot += served;
+            let bytes = appends.iter().map(|append| append.bytes.len()).sum();
+            self.bandwidth.wait_for_quota(bytes, &self.link);
             // The appender ends only after this thread.
-            let _ = self.deliveries.send(pieces);
+            let _ = self.deliveries.send(appends);
         }
         Ok(())
     }
 
     /// What is to be appended of one partition's answer.
-    fn take(
+    fn handle_fetch_response(
         &self,
         slot: &Arc<Slot>,
-        ticket: Ticket,
+        request: SlotRequest,
         outcome: Result<FetchedBatches, Refusal>,
-    ) -> Option<Piece> {
+    ) -> Option<PendingAppend> {
         let fetched = match outcome {
             Ok(fetched) => fetched,
             Err(refusal) if refusal.code == ErrorCode::OffsetOutOfRange => {
-                slot.answer(ticket, |state| {
+                slot.apply_response(request, |state| {
                     state.pull.out_of_range();
                     Ok(())
                 });
@@ -329,7 +335,7 @@ impl FetchLoop {
             }
             Err(refusal) => {
                 slot.state().pull.doubt();
-                self.refused(
+                self.record_refusal(
                     &refusal
                         .of(format!("{} at the source", slot.partition))
                         .into(),
@@ -338,8 +344,8 @@ impl FetchLoop {
             }
         };
         let records = fetched.as_bytes();
-        slot.answer(ticket, |state| {
-            let high_watermark = source_end(fetched.end_at_least(), state.known_end);
+        slot.apply_response(request, |state| {
+            let high_watermark = catch_up_offset(fetched.end_at_least(), state.known_end);
             let before = state.pull.position();
             let bytes = state.pull.fetched(records, high_watermark, now_ms())?;
             let end = state.pull.position().end;
@@ -349,12 +355,13 @@ impl FetchLoop {
             }
             let log_start = before.epoch.is_none().then_some(before.end);
             let first = records.get(bytes.clone()).and_then(BatchHeader::read);
-            Ok(Some(Piece {
+            Ok(Some(PendingAppend {
                 slot: Arc::clone(slot),
                 generation: state.generation,
                 expected_end: std::mem::replace(&mut state.queued_end, end),
                 log_start,
-                begins_early: first.is_some_and(|first| Some(first.base_offset) < log_start),
+                begins_before_log_start: first
+                    .is_some_and(|first| Some(first.base_offset) < log_start),
                 fetched: fetched.clone(),
                 bytes,
             }))
@@ -364,14 +371,14 @@ impl FetchLoop {
 
 /// The offset at which a mirror has caught up, and stops watching for lost tombstones. A new leader
 /// may name an old high watermark in a fetch. So until it knows its end, there is one more record.
-fn source_end(of_fetch: Offset, known: Option<Offset>) -> Offset {
+fn catch_up_offset(of_fetch: Offset, known: Option<Offset>) -> Offset {
     known.map_or(Offset(of_fetch.0.saturating_add(1)), |known| {
         known.max(of_fetch)
     })
 }
 
-fn position((slot, ticket): &(Arc<Slot>, Ticket)) -> Option<FetchPosition> {
-    let PullStep::Fetch { current, offset } = ticket.step else {
+fn fetch_position((slot, request): &(Arc<Slot>, SlotRequest)) -> Option<FetchPosition> {
+    let PullStep::Fetch { current, offset } = request.step else {
         return None;
     };
     Some(FetchPosition {
@@ -389,7 +396,10 @@ mod tests {
     #[test]
     fn a_fetch_alone_never_says_that_a_mirror_has_caught_up() {
         for (known, expected) in [(None, 602), (Some(1_000), 1_000), (Some(500), 601)] {
-            assert_eq!(source_end(Offset(601), known.map(Offset)), Offset(expected));
+            assert_eq!(
+                catch_up_offset(Offset(601), known.map(Offset)),
+                Offset(expected)
+            );
         }
     }
 }

@@ -14,10 +14,10 @@ use super::{Dispatcher, Slot};
 use crate::error::Result;
 use crate::link::lock;
 use crate::status;
-use crate::status::{Skip, TopicStatus};
+use crate::status::{SkippedOffsets, TopicStatus};
 
 #[derive(Debug, PartialEq, Eq)]
-enum Reaction {
+enum OvertakenAction {
     /// The status does not know the partition yet.
     Wait,
     Skip,
@@ -33,21 +33,27 @@ enum Dependents {
     OpenTransaction,
 }
 
-fn reaction(known: &TopicStatus, (index, end): (i32, Offset), held: Dependents) -> Reaction {
-    let Some(heard) = known.source_ends.get(&index) else {
-        return Reaction::Wait;
+fn decide_action(
+    topic_status: &TopicStatus,
+    (index, end): (i32, Offset),
+    dependents: Dependents,
+) -> OvertakenAction {
+    let Some(source_end) = topic_status.source_ends.get(&index) else {
+        return OvertakenAction::Wait;
     };
-    match held {
+    match dependents {
         // The status may not know yet that the partition has caught up.
-        _ if !known.first_copies.contains(&index) || end.0 >= *heard => Reaction::Stop(""),
-        Dependents::Keys => Reaction::Stop(", and tombstones may be among them"),
-        Dependents::OpenTransaction => Reaction::Stop(", and markers may be among them"),
-        Dependents::Nothing => Reaction::Skip,
+        _ if !topic_status.first_copies.contains(&index) || end.0 >= *source_end => {
+            OvertakenAction::Stop("")
+        }
+        Dependents::Keys => OvertakenAction::Stop(", and tombstones may be among them"),
+        Dependents::OpenTransaction => OvertakenAction::Stop(", and markers may be among them"),
+        Dependents::Nothing => OvertakenAction::Skip,
     }
 }
 
 impl Dispatcher {
-    pub(super) fn settle_overtaken(&mut self) -> Result<()> {
+    pub(super) fn resolve_overtaken(&mut self) -> Result<()> {
         let topics = self.link.topics();
         let mut slots: Vec<_> = lock(&self.link.slots).values().cloned().collect();
         slots.retain(|slot| {
@@ -59,22 +65,23 @@ impl Dispatcher {
         if slots.is_empty() {
             return Ok(());
         }
-        let status = status::of_link(self.local.client()?, &self.link.name, self.link.created_ms)?;
+        let status =
+            status::read_link_status(self.local.client()?, &self.link.name, self.link.created_ms)?;
         let status = status.unwrap_or_default();
         let mut outcome = Ok(());
         for slot in slots {
-            let known = status.topics.get(&*slot.partition.topic);
+            let topic_status = status.topics.get(&*slot.partition.topic);
             // Release 0.2 stores no id.
-            if let Some(known) =
-                known.filter(|it| it.id.is_empty() || it.id == slot.local_id.to_string())
+            if let Some(topic_status) =
+                topic_status.filter(|it| it.id.is_empty() || it.id == slot.local_id.to_string())
             {
-                outcome = outcome.and(self.settle(&slot, known));
+                outcome = outcome.and(self.resolve_partition(&slot, topic_status));
             }
         }
         outcome
     }
 
-    fn settle(&mut self, slot: &Slot, known: &TopicStatus) -> Result<()> {
+    fn resolve_partition(&mut self, slot: &Slot, topic_status: &TopicStatus) -> Result<()> {
         let lost = {
             let state = slot.state();
             state
@@ -86,18 +93,22 @@ impl Dispatcher {
             return Ok(());
         };
         let position = self.local.client()?.mirror_position(&slot.partition)?;
-        let held = self.dependents(slot, position)?;
-        match reaction(known, (slot.partition.index, position.log_end), held) {
-            Reaction::Wait => {}
-            Reaction::Skip => self.skip(slot, position, lost)?,
-            Reaction::Stop(more) => {
-                slot.state().stop = Some(format!("{}{more}", PullStop::Overtaken(lost)));
+        let dependents = self.find_dependents(slot, position)?;
+        match decide_action(
+            topic_status,
+            (slot.partition.index, position.log_end),
+            dependents,
+        ) {
+            OvertakenAction::Wait => {}
+            OvertakenAction::Skip => self.skip_deleted_offsets(slot, position, lost)?,
+            OvertakenAction::Stop(detail) => {
+                slot.state().stop_reason = Some(format!("{}{detail}", PullStop::Overtaken(lost)));
             }
         }
         Ok(())
     }
 
-    fn dependents(&mut self, slot: &Slot, position: MirrorPosition) -> Result<Dependents> {
+    fn find_dependents(&mut self, slot: &Slot, position: MirrorPosition) -> Result<Dependents> {
         // An empty log forgets its producers when it moves.
         if position.log_start == position.log_end {
             return Ok(Dependents::Nothing);
@@ -116,16 +127,22 @@ impl Dispatcher {
             .map_or(Dependents::Nothing, |_| Dependents::Keys))
     }
 
-    fn skip(&mut self, slot: &Slot, position: MirrorPosition, lost: Range<Offset>) -> Result<()> {
+    fn skip_deleted_offsets(
+        &mut self,
+        slot: &Slot,
+        position: MirrorPosition,
+        lost: Range<Offset>,
+    ) -> Result<()> {
         let local = self.local.client()?;
         let partition = &slot.partition;
-        let key = Skip::key(&self.link.name, partition);
+        let key = SkippedOffsets::key(&self.link.name, partition);
         let id = slot.local_id.to_string();
-        let first = Skip::read(local, &key, &id)?.map_or(lost.start.0, |earlier| earlier.start);
+        let first =
+            SkippedOffsets::read(local, &key, &id)?.map_or(lost.start.0, |earlier| earlier.start);
         status::write(
             local,
             &key,
-            &Skip {
+            &SkippedOffsets {
                 id,
                 offsets: first..lost.end.0,
             },
@@ -151,12 +168,12 @@ mod tests {
 
     #[test]
     fn only_a_first_copy_skips_and_only_what_no_record_here_depends_on() {
-        let known = TopicStatus {
+        let topic_status = TopicStatus {
             source_ends: [(0, 10), (1, 10)].into(),
             first_copies: [0].into(),
             ..TopicStatus::default()
         };
-        for (index, end, held, expected) in [
+        for (index, end, dependents, expected) in [
             (0, 5, Dependents::Nothing, "Skip"),
             (0, 5, Dependents::Keys, "tombstones"),
             (0, 5, Dependents::OpenTransaction, "markers"),
@@ -164,8 +181,14 @@ mod tests {
             (1, 5, Dependents::Nothing, "Stop"),
             (2, 0, Dependents::Nothing, "Wait"),
         ] {
-            let found = format!("{:?}", reaction(&known, (index, Offset(end)), held));
-            assert!(found.contains(expected), "{index} {end} {held:?}: {found}");
+            let found = format!(
+                "{:?}",
+                decide_action(&topic_status, (index, Offset(end)), dependents)
+            );
+            assert!(
+                found.contains(expected),
+                "{index} {end} {dependents:?}: {found}"
+            );
         }
     }
 }

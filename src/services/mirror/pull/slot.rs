@@ -23,7 +23,7 @@ pub(crate) struct Slot {
 pub(crate) struct SlotState {
     pub(crate) pull: Pull,
     /// Whether the source lacks this partition. After a failback the mirror may have more.
-    pub(crate) is_surplus: bool,
+    pub(crate) is_missing_at_source: bool,
     /// Grows with each restart. Requests and batches of an earlier generation are dropped.
     pub(super) generation: u64,
     /// Where the log ends after all that was given to an appender.
@@ -35,9 +35,9 @@ pub(crate) struct SlotState {
     /// Set after a failed append, until the dispatcher has asked where the log ends.
     pub(super) needs_position: bool,
     /// A failed append is not repeated before this time, because each attempt fetches again.
-    pub(super) rests_until: Instant,
+    pub(super) retry_at: Instant,
     /// Why the topic must stop.
-    pub(super) stop: Option<String>,
+    pub(super) stop_reason: Option<String>,
     /// The next offsets, if the source has deleted them. The dispatcher skips them, or stops.
     pub(super) overtaken: Option<Range<Offset>>,
 }
@@ -45,12 +45,12 @@ pub(crate) struct SlotState {
 /// A request for a slot. Its answer counts only if the slot still waits for it: when the source's
 /// leader moves, two fetchers have the slot for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Ticket {
+pub(super) struct SlotRequest {
     generation: u64,
     pub(super) step: PullStep,
 }
 
-fn tail(position: MirrorPosition) -> PullPosition {
+fn pull_position(position: MirrorPosition) -> PullPosition {
     PullPosition {
         end: position.log_end,
         epoch: position.last_epoch,
@@ -69,15 +69,15 @@ impl Slot {
             local_id: topic.id,
             source_id: topic.source.topic_id,
             state: Mutex::new(SlotState {
-                pull: Pull::new(topic.source.topic_id, tail(position), followed_ms),
-                is_surplus: false,
+                pull: Pull::new(topic.source.topic_id, pull_position(position), followed_ms),
+                is_missing_at_source: false,
                 generation: 0,
                 queued_end: position.log_end,
                 appended_end: position.log_end,
                 known_end: None,
                 needs_position: false,
-                rests_until: Instant::now(),
-                stop: None,
+                retry_at: Instant::now(),
+                stop_reason: None,
                 overtaken: None,
             }),
         }
@@ -88,20 +88,20 @@ impl Slot {
     }
 
     /// Applies the answer to a request. `None` if it came too late, or stops the partition.
-    pub(super) fn answer<T>(
+    pub(super) fn apply_response<T>(
         &self,
-        ticket: Ticket,
+        request: SlotRequest,
         apply: impl FnOnce(&mut SlotState) -> Result<T, PullStop>,
     ) -> Option<T> {
         let mut state = self.state();
-        if state.ticket() != Some(ticket) {
+        if state.next_request() != Some(request) {
             return None;
         }
         let outcome = apply(&mut state);
         outcome
             .map_err(|stop| match stop {
                 PullStop::Overtaken(lost) => state.overtaken = Some(lost),
-                stop => state.stop = Some(stop.to_string()),
+                stop => state.stop_reason = Some(stop.to_string()),
             })
             .ok()
     }
@@ -109,19 +109,19 @@ impl Slot {
 
 impl SlotState {
     /// The next request. `None` while the slot waits for the dispatcher.
-    pub(super) fn ticket(&self) -> Option<Ticket> {
+    pub(super) fn next_request(&self) -> Option<SlotRequest> {
         let generation = self.generation;
         let step = self.pull.step();
-        let waits = self.needs_position
-            || self.stop.is_some()
+        let needs_dispatcher = self.needs_position
+            || self.stop_reason.is_some()
             || self.overtaken.is_some()
             || step == PullStep::Locate;
-        (!waits).then_some(Ticket { generation, step })
+        (!needs_dispatcher).then_some(SlotRequest { generation, step })
     }
 
     /// Goes on where the log really ends.
     pub(super) fn restart(&mut self, position: MirrorPosition) {
-        self.pull.restart(tail(position));
+        self.pull.restart(pull_position(position));
         self.generation += 1;
         (self.queued_end, self.appended_end) = (position.log_end, position.log_end);
         (self.needs_position, self.overtaken) = (false, None);

@@ -10,7 +10,7 @@ use streambus_proto::ids::{Offset, ProducerId};
 use streambus_proto::records::{BatchView, ControlKind, DecompressLimits, EndTransactionMarker};
 
 use crate::error::{MirrorError, Result};
-use crate::read::{BatchReader, Transactions};
+use crate::read::{BatchReader, TransactionStarts};
 use crate::tail_file::RecordLine;
 
 /// See the module.
@@ -18,7 +18,7 @@ pub(crate) struct RewoundTail {
     /// From the first commit after the cut to the end of the log.
     pub(crate) removed: Range<Offset>,
     /// The transactions that are open where the log ends afterwards.
-    pub(crate) open: Transactions,
+    pub(crate) open: TransactionStarts,
     /// The removed markers, each with whether it commits.
     markers: BTreeMap<(ProducerId, Offset), bool>,
 }
@@ -38,7 +38,7 @@ impl RewoundTail {
     ) -> Result<Option<RewoundTail>> {
         let mut first_commit = None;
         let end = range.end;
-        let mut open = Transactions::new();
+        let mut open = TransactionStarts::new();
         let mut markers = BTreeMap::new();
         let mut reader = BatchReader::new(client, partition, range.start.min(end)..end);
         while let Some(batch) = reader.next_batch()? {
@@ -67,12 +67,12 @@ impl RewoundTail {
 
     /// Hands on a line for each record that readers lose: those that are removed, unless they were
     /// aborted, and the earlier ones of their transactions.
-    pub(super) fn lines(
+    pub(super) fn for_each_lost_record(
         &self,
         client: &mut Client,
         partition: &TopicPartition,
         line: RecordLine,
-        mut hand_on: impl FnMut(&Value) -> Result<()>,
+        mut emit: impl FnMut(&Value) -> Result<()>,
     ) -> Result<()> {
         let Range { start, end } = self.removed;
         let first = self.open.values().copied().fold(start, Offset::min);
@@ -100,7 +100,7 @@ impl RewoundTail {
                 if let Some(marker) = ending {
                     value["transaction"] = marker.map_or("open", |_| "committed").into();
                 }
-                hand_on(&value)?;
+                emit(&value)?;
             }
         }
         Ok(())

@@ -15,17 +15,17 @@ pub(super) struct Coverage {
     pub(super) selected: Vec<(Scope, bool)>,
     pub(super) excluded: Vec<Scope>,
     /// The names that it has.
-    pub(super) present: BTreeSet<String>,
+    pub(super) mirrored: BTreeSet<String>,
     /// The names of this cluster's own.
-    pub(super) foreign: BTreeSet<String>,
+    pub(super) local_only: BTreeSet<String>,
 }
 
 /// What stands for one ACL.
 #[derive(Debug, Default)]
-pub(super) struct Narrowed {
+pub(super) struct NarrowedAcl {
     pub(super) scopes: Vec<Scope>,
     /// Whether names that the link may get later are left out.
-    pub(super) lacks_future: bool,
+    pub(super) omits_future_names: bool,
 }
 
 pub(super) fn scope_of(acl: &Acl) -> Scope {
@@ -49,29 +49,29 @@ pub(super) fn with_scope(acl: &Acl, scope: Scope) -> Acl {
     }
 }
 
-pub(super) fn within<'n>(
+pub(super) fn names_within<'n>(
     names: &'n BTreeSet<String>,
     scope: &'n Scope,
 ) -> impl Iterator<Item = &'n String> {
     let (Scope::Prefix(first) | Scope::Name(first)) = scope;
     names
         .range(first.clone()..)
-        .take_while(|name| scope.has(name))
+        .take_while(|name| scope.contains(name))
 }
 
 impl Coverage {
     /// For a deny, `allowed` has the scopes of all copied allows.
-    pub(super) fn narrow(&self, acl: &Acl, allowed: &BTreeSet<Scope>) -> Narrowed {
+    pub(super) fn narrow(&self, acl: &Acl, allowed: &BTreeSet<Scope>) -> NarrowedAcl {
         let own = scope_of(acl);
         let denies = acl.permission == Permission::Deny;
         let mut found = BTreeSet::new();
-        let mut narrowed = Narrowed::default();
+        let mut narrowed = NarrowedAcl::default();
         for (selected, is_exact) in &self.selected {
-            let Some(scope) = own.meet(selected) else {
+            let Some(scope) = own.intersection(selected) else {
                 continue;
             };
             let is_covered = match &scope {
-                Scope::Name(name) if self.present.contains(name) => continue,
+                Scope::Name(name) if self.mirrored.contains(name) => continue,
                 // This cluster may create a topic of that name itself.
                 Scope::Name(_) if acl.resource_type == ResourceType::Topic => false,
                 _ => {
@@ -79,24 +79,24 @@ impl Coverage {
                         && self
                             .excluded
                             .iter()
-                            .all(|excluded| excluded.meet(&scope).is_none())
+                            .all(|excluded| excluded.intersection(&scope).is_none())
                 }
             };
-            if (denies || is_covered) && within(&self.foreign, &scope).next().is_none() {
+            if (denies || is_covered) && names_within(&self.local_only, &scope).next().is_none() {
                 found.insert(scope);
             } else {
-                narrowed.lacks_future = true;
+                narrowed.omits_future_names = true;
             }
         }
         // A group may be called like the wildcard.
         found.extend(
-            within(&self.present, &own)
+            names_within(&self.mirrored, &own)
                 .filter(|name| *name != WILDCARD && !name.is_empty())
                 .cloned()
                 .map(Scope::Name),
         );
         if denies {
-            found.extend(allowed.iter().filter_map(|scope| own.meet(scope)));
+            found.extend(allowed.iter().filter_map(|scope| own.intersection(scope)));
         }
         // Prefixes come first, and a shorter one before those that it includes.
         for scope in found {
@@ -159,26 +159,26 @@ mod tests {
                 let coverage = Coverage {
                     selected: scopes(topics),
                     excluded: scopes(exclude).into_iter().map(|it| it.0).collect(),
-                    present: with(1).filter(|name| selects(name)).collect(),
-                    foreign: with(2).collect(),
+                    mirrored: with(1).filter(|name| selects(name)).collect(),
+                    local_only: with(2).collect(),
                 };
                 let allow = acl(Permission::Allow, rules[world % 5]);
                 let deny = acl(Permission::Deny, rules[world / 5 % 5]);
                 let allowed = coverage.narrow(&allow, &BTreeSet::new());
                 let denied = coverage.narrow(&deny, &allowed.scopes.iter().cloned().collect());
                 for name in NAMES {
-                    let here =
-                        [&allowed, &denied].map(|it| it.scopes.iter().any(|scope| scope.has(name)));
+                    let here = [&allowed, &denied]
+                        .map(|it| it.scopes.iter().any(|scope| scope.contains(name)));
                     let there = [allow.covers(name), deny.covers(name)];
-                    let is_right = if coverage.foreign.contains(name) {
+                    let is_right = if coverage.local_only.contains(name) {
                         here == [false; 2]
-                    } else if coverage.present.contains(name) || here[0] {
+                    } else if coverage.mirrored.contains(name) || here[0] {
                         here == there && selects(name)
                     } else {
                         !selects(name)
                             || here == there
-                            || allowed.lacks_future
-                            || denied.lacks_future
+                            || allowed.omits_future_names
+                            || denied.omits_future_names
                     };
                     assert!(is_right, "{name}: {allow}, {deny}, {coverage:?}");
                 }
