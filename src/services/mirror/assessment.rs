@@ -1,4 +1,4 @@
-//! What a move from a running cluster takes: its bytes, and what a link does not carry.
+//! Assesses a migration from a running cluster: its size, and what a link does not copy.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,33 +28,37 @@ use crate::settings::{LinkSettings, tenant_of};
 const NAMED_MAX: usize = 50;
 /// The most partitions whose first batch is read. Each takes a round trip.
 const PROBED_MAX: usize = 2_000;
-/// The place of a batch's format, and the only format that is copied.
-const MAGIC: (usize, u8) = (16, 2);
+/// The position of the magic byte, which has the format's version, in a record batch.
+const MAGIC_POSITION: usize = 16;
+/// The only format that a link copies.
+const MAGIC_COPIED: u8 = 2;
 
-/// What a move takes.
+/// What a migration takes.
 #[derive(Debug, Default)]
 pub struct Assessment {
-    /// The partitions of the topics that would be copied.
+    /// The number of partitions that would be copied.
     pub partitions: usize,
-    /// Their bytes on the disks of their leaders.
+    /// The size of those partitions on the disks of their leaders.
     pub bytes: u64,
-    /// What needs a hand, and what could not be found out.
+    /// What the operator must do by hand, and what could not be found out.
     pub chores: Vec<String>,
 }
 
-/// The quotas of a source, for this cluster.
+/// The client quotas of a source, scaled for this cluster.
 pub type CopiedQuotas = BTreeMap<QuotaEntity, QuotaValues>;
 
-/// `None` if there are no names.
+/// `WORDS: a, b, and 3 more`, with at most [`NAMED_MAX`] names. `None` if there are no names.
 fn list_finding<T: AsRef<str>>(words: &str, names: impl IntoIterator<Item = T>) -> Option<String> {
     let names: Vec<_> = names.into_iter().collect();
     let shown: Vec<_> = names.iter().take(NAMED_MAX).map(AsRef::as_ref).collect();
-    let more = names.len().checked_sub(NAMED_MAX + 1);
-    let more = more.map_or_else(String::new, |more| format!(", and {} more", more + 1));
+    let more = match names.len() - shown.len() {
+        0 => String::new(),
+        omitted => format!(", and {omitted} more"),
+    };
     (!names.is_empty()).then(|| format!("{words}: {}{more}", shown.join(", ")))
 }
 
-/// The ACLs of a cluster. One that has them turned off has none.
+/// The ACLs of a cluster. `None` if the cluster has no authorizer.
 fn acls_of(client: &mut Client) -> Result<Option<Vec<Acl>>, ClientError> {
     match client.describe_acls(&AclFilter::default()) {
         Err(error) if error.code() == Some(ErrorCode::SecurityDisabled) => Ok(None),
@@ -62,11 +66,11 @@ fn acls_of(client: &mut Client) -> Result<Option<Vec<Acl>>, ClientError> {
     }
 }
 
-/// Whether a cluster leaves resources without ACLs open. Such a cluster shows its settings at least
-/// to its operators.
+/// Whether a cluster allows everyone to use a resource that has no ACL, as Kafka does with
+/// `allow.everyone.if.no.acl.found`. Such a cluster shows its configs at least to its operators.
 ///
 /// # Errors
-/// If it does not answer, or hides its settings.
+/// If the cluster does not answer, or hides its configs.
 pub fn allows_everyone_without_acls(client: &mut Client) -> Result<bool, ClientError> {
     let Some(broker) = client.describe_cluster()?.brokers.first().map(|it| it.id) else {
         return Ok(false);
@@ -77,10 +81,10 @@ pub fn allows_everyone_without_acls(client: &mut Client) -> Result<bool, ClientE
         .any(|it| it.name == ALLOW_EVERYONE && it.value.as_deref() == Some("true")))
 }
 
-/// Says if the copies would be open to everybody, though the source may close them.
+/// A warning if the copies would be open to everybody, although the source may restrict them.
 ///
 /// # Errors
-/// If that would happen to a link that asks for ACLs.
+/// If the link asks for ACLs, and the source does not show them.
 pub(crate) fn exposure_warning(
     local: &mut Client,
     source: &mut Client,
@@ -98,7 +102,7 @@ pub(crate) fn exposure_warning(
         ))),
         _ if !is_open => Ok(None),
         Ok(None) => Ok(None),
-        // Kafka does not show whether it opens such topics too.
+        // Kafka does not show whether it also opens topics without ACLs.
         Ok(Some(mut acls)) if settings.acls || acls.is_empty() => {
             acls.extend(acls_of(local).ok().flatten().unwrap_or_default());
             acls.retain(|acl| acl.resource_type == ResourceType::Topic);
@@ -143,6 +147,7 @@ struct Assessor<'a> {
     topics: &'a [&'a Topic],
 }
 
+/// One entry for each check, which is `None` if the check has found nothing.
 type ChoresFound = Result<Vec<Option<String>>, ClientError>;
 
 impl Assessor<'_> {
@@ -260,6 +265,7 @@ impl Assessor<'_> {
         Ok(without_effect.into_iter().map(found).collect())
     }
 
+    /// Reads the first batch of each partition, to find formats that a link cannot copy.
     fn assess_batch_formats(&mut self) -> ChoresFound {
         let of_topic = |topic: &&Topic| {
             topic
@@ -268,7 +274,7 @@ impl Assessor<'_> {
                 .map(|at| (*at, topic.id, topic.name.clone()))
                 .collect::<Vec<_>>()
         };
-        // So each topic has its turn before any has a second.
+        // Sorted by partition index, so that each topic is probed once before any is probed twice.
         let mut all: Vec<_> = self.topics.iter().flat_map(of_topic).collect();
         all.sort_unstable();
         let unread = all.len().saturating_sub(PROBED_MAX);
@@ -299,7 +305,8 @@ impl Assessor<'_> {
                 Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => continue,
                 fetched => fetched?,
             };
-            if first.is_some_and(|it| it.as_bytes().get(MAGIC.0).is_some_and(|it| *it != MAGIC.1)) {
+            let magic = first.and_then(|it| it.as_bytes().get(MAGIC_POSITION).copied());
+            if magic.is_some_and(|magic| magic != MAGIC_COPIED) {
                 old.insert(position.partition.topic);
             }
         }
@@ -318,9 +325,11 @@ impl Assessor<'_> {
     }
 }
 
-/// Looks at the source. A part that it does not show becomes a chore, and fails nothing.
+/// Assesses the migration of these topics. Never fails: whatever the source does not show becomes a
+/// chore.
 pub(crate) fn assess(
-    (local, source): (&mut Client, &mut Client),
+    local: &mut Client,
+    source: &mut Client,
     settings: &LinkSettings,
     topics: &[&Topic],
 ) -> Assessment {
@@ -367,13 +376,14 @@ pub(crate) fn assess(
     }
 }
 
-/// The quotas of the source times a factor, for those who have none here.
+/// The source's client quotas times a factor, for the entities that have no quota here.
 ///
 /// # Errors
 /// If a cluster does not show its quotas.
 pub fn quotas_to_copy(
     local: &mut Client,
-    (settings, security): (&LinkSettings, &SourceSecurity),
+    settings: &LinkSettings,
+    security: &SourceSecurity,
     factor: f64,
 ) -> Result<CopiedQuotas> {
     if !(factor.is_finite() && factor > 0.0) {

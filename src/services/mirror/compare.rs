@@ -1,7 +1,7 @@
-//! Compares a mirror with its source. One that has switched is compared up to its forks.
+//! Compares a mirror with its source. A topic that has switched is compared up to its forks.
 //!
-//! Batches must be equal byte for byte. Each side compacts by itself, so in a compacted topic the
-//! newest committed record of each key counts.
+//! Batches must be equal byte for byte. Each cluster compacts on its own schedule, so a compacted
+//! topic is compared by the newest committed record of each key instead.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{DefaultHasher, Hash, Hasher};
@@ -24,14 +24,14 @@ use crate::read::{BatchReader, for_each_committed_record, was_compacted_from};
 use crate::requests::partitions_of;
 use crate::status::TopicVerdict;
 
-/// The most keys of a partition in memory, at about 50 bytes each. More take several passes.
+/// The most keys of a partition in memory, at about 50 bytes each. More keys take several passes.
 const KEYS_MAX: usize = 2_000_000;
-/// A mirror that lacks records is waited for until it has not advanced for this long.
+/// The comparison waits for a mirror that lags, until the mirror has not advanced for this long.
 const STALL_TIMEOUT: Duration = Duration::from_secs(15);
 /// How often retention may overtake the comparison of a partition.
 const RESTARTS_MAX: usize = 100;
 
-/// A hash of each side, and the number of things in them.
+/// A hash of each side, and the number of batches or keys that were hashed.
 #[derive(Default)]
 struct Digests {
     source: DefaultHasher,
@@ -39,8 +39,41 @@ struct Digests {
     count: u64,
 }
 
-/// The offset of the newest record and its hash, by the hash of its key. A tombstone has no hash.
-type NewestByKey = BTreeMap<u64, (Offset, Option<u64>)>;
+/// The newest record of one key.
+#[derive(PartialEq, Eq, Hash)]
+struct NewestRecord {
+    offset: Offset,
+    /// The hash of the timestamp, the value and the headers. `None` for a tombstone.
+    hash: Option<u64>,
+}
+
+/// By the hash of the key.
+type NewestByKey = BTreeMap<u64, NewestRecord>;
+
+/// The keys that one pass compares: those whose hash, divided by `modulus`, leaves `remainder`.
+#[derive(Clone, Copy)]
+struct KeyShare {
+    modulus: u64,
+    remainder: u64,
+}
+
+impl KeyShare {
+    const ALL: KeyShare = KeyShare {
+        modulus: 1,
+        remainder: 0,
+    };
+
+    fn contains(self, key_hash: u64) -> bool {
+        key_hash % self.modulus == self.remainder
+    }
+
+    fn halves(self) -> [KeyShare; 2] {
+        [self.remainder, self.remainder + self.modulus].map(|remainder| KeyShare {
+            modulus: 2 * self.modulus,
+            remainder,
+        })
+    }
+}
 
 fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
@@ -54,7 +87,7 @@ struct Comparison<'c> {
     is_wanted: &'c dyn Fn() -> bool,
     digests: Digests,
     topic: &'c MirroredTopic,
-    /// Whether the source now mirrors this cluster, so that its later records are ours.
+    /// Whether the source now mirrors this cluster, so that its later records came from here.
     is_reversed: bool,
     /// Whether the mirror may still get what it lacks.
     may_advance: bool,
@@ -62,12 +95,14 @@ struct Comparison<'c> {
 }
 
 fn check_wanted(is_wanted: &dyn Fn() -> bool) -> Result<()> {
-    is_wanted()
-        .then_some(())
-        .ok_or_else(|| MirrorError::Conflict("the job was cancelled".to_owned()))
+    if is_wanted() {
+        Ok(())
+    } else {
+        Err(MirrorError::Conflict("the job was cancelled".to_owned()))
+    }
 }
 
-/// Compares one topic. It gives up when `goes_on` says no.
+/// Compares one topic. Fails as soon as `is_wanted` returns `false`.
 pub(crate) fn compare_topic(
     source: &mut Client,
     local: &mut Client,
@@ -120,27 +155,16 @@ pub(crate) fn compare_topic(
     })
 }
 
-fn log_range(
-    client: &mut Client,
-    partition: &TopicPartition,
-    is_read_committed: bool,
-) -> Result<Range<Offset>> {
-    let isolation = if is_read_committed {
-        Isolation::ReadCommitted
-    } else {
-        Isolation::ReadUncommitted
-    };
-    Ok(client.log_range(partition, isolation)?)
-}
-
 impl Comparison<'_> {
-    /// Returns the first difference.
+    /// Returns a description of the first difference, if there is one.
     fn compare_partition(
         &mut self,
         partition: &TopicPartition,
         is_compacted: bool,
     ) -> Result<Option<String>> {
-        let source = log_range(self.source, partition, false)?;
+        let source = self
+            .source
+            .log_range(partition, Isolation::ReadUncommitted)?;
         let (fork, end) = if self.topic.state.is_mirror() {
             (None, self.await_end(partition, &source)?)
         } else {
@@ -178,12 +202,17 @@ impl Comparison<'_> {
         Ok(lacking)
     }
 
-    /// Where the mirror ends once it has what the source has now, or gets no further.
+    /// Waits until the mirror has reached the end of `source`, or has stalled. Returns the mirror's
+    /// high watermark.
     fn await_end(&mut self, partition: &TopicPartition, source: &Range<Offset>) -> Result<Offset> {
         let mut end = Offset(0);
         let mut advanced = Instant::now();
         while partition.index < self.topic.partition_count {
-            let before = std::mem::replace(&mut end, log_range(self.local, partition, false)?.end);
+            let before = end;
+            end = self
+                .local
+                .log_range(partition, Isolation::ReadUncommitted)?
+                .end;
             if end > before {
                 advanced = Instant::now();
             }
@@ -204,10 +233,17 @@ impl Comparison<'_> {
         fork: Option<Offset>,
         is_compacted: bool,
     ) -> Result<Option<String>> {
-        // The mirror first, so that it cannot be ahead only because it was asked later.
-        let mirror = log_range(self.local, partition, is_compacted)?;
+        let isolation = if is_compacted {
+            Isolation::ReadCommitted
+        } else {
+            Isolation::ReadUncommitted
+        };
+        // The mirror is asked first, so that it cannot seem ahead only because it was asked later.
+        let mirror = self.local.log_range(partition, isolation)?;
         let end = fork.unwrap_or(mirror.end);
-        let source = log_range(self.source, partition, false)?;
+        let source = self
+            .source
+            .log_range(partition, Isolation::ReadUncommitted)?;
         if source.end < end {
             return Ok(Some(PullStop::Truncated(source.end..end).to_string()));
         }
@@ -253,69 +289,80 @@ impl Comparison<'_> {
             let Some(offset) = pair.iter().flatten().map(BatchView::base_offset).min() else {
                 return Ok(None);
             };
-            let [theirs, ours] = pair.map(|batch| batch.map_or_default(|batch| batch.as_bytes()));
-            self.digests.source.write(theirs);
-            self.digests.mirror.write(ours);
+            let [source_bytes, mirror_bytes] =
+                pair.map(|batch| batch.map_or_default(|batch| batch.as_bytes()));
+            self.digests.source.write(source_bytes);
+            self.digests.mirror.write(mirror_bytes);
             self.digests.count += 1;
-            if theirs != ours {
+            if source_bytes != mirror_bytes {
                 return Ok(Some(format!("the batches at offset {offset} differ")));
             }
         }
     }
 
-    /// Each side is read to its end, because a record there may have replaced one in `common`.
+    /// Compares the newest record of each key in `common`. Each side is read to its end, and a key
+    /// with a record beyond `common` is ignored, because compaction may have removed its older one.
     fn compare_keys(
         &mut self,
         partition: &TopicPartition,
         common: &Range<Offset>,
         may_lack_keys: bool,
     ) -> Result<Option<String>> {
-        // A part of the keys that does not fit into memory is split in two.
-        let mut parts = vec![(1_u64, 0_u64)];
+        // A share of the keys that does not fit into memory is split in two.
+        let mut shares = vec![KeyShare::ALL];
         let mut first = None;
-        while let Some(part @ (modulus, rest)) = parts.pop() {
-            let end = log_range(self.local, partition, true)?.end;
-            let ours = newest_by_key(
+        while let Some(share) = shares.pop() {
+            let end = self
+                .local
+                .log_range(partition, Isolation::ReadCommitted)?
+                .end;
+            let mirror_keys = newest_by_key(
                 self.local,
-                (partition, common.start..end),
-                part,
+                partition,
+                common.start..end,
+                share,
                 self.is_wanted,
             )?;
-            // Compaction goes on during the comparison, and needs the records up to its own time.
-            let end = log_range(self.source, partition, true)?.end;
-            let theirs = newest_by_key(
+            // The source's end is read only now, because compaction goes on during the comparison,
+            // and may have removed a record in favor of a very recent one.
+            let end = self
+                .source
+                .log_range(partition, Isolation::ReadCommitted)?
+                .end;
+            let source_keys = newest_by_key(
                 self.source,
-                (partition, common.start..end),
-                part,
+                partition,
+                common.start..end,
+                share,
                 self.is_wanted,
             )?;
-            let (Some(mut ours), Some(mut theirs)) = (ours, theirs) else {
-                parts.extend([(2 * modulus, rest), (2 * modulus, rest + modulus)]);
+            let (Some(mut mirror_keys), Some(mut source_keys)) = (mirror_keys, source_keys) else {
+                shares.extend(share.halves());
                 continue;
             };
-            let replaced: BTreeSet<u64> = ours
+            let replaced: BTreeSet<u64> = mirror_keys
                 .iter()
-                .chain(&theirs)
-                .filter(|(_, (at, _))| *at >= common.end)
+                .chain(&source_keys)
+                .filter(|(_, record)| record.offset >= common.end)
                 .map(|(key, _)| *key)
                 .inserted();
-            theirs.retain(|key, _| !may_lack_keys || ours.contains_key(key));
-            for side in [&mut ours, &mut theirs] {
-                side.retain(|key, (_, value)| value.is_some() && !replaced.contains(key));
+            source_keys.retain(|key, _| !may_lack_keys || mirror_keys.contains_key(key));
+            for side in [&mut mirror_keys, &mut source_keys] {
+                side.retain(|key, record| record.hash.is_some() && !replaced.contains(key));
             }
-            theirs.hash(&mut self.digests.source);
-            ours.hash(&mut self.digests.mirror);
-            self.digests.count += theirs.len() as u64;
+            source_keys.hash(&mut self.digests.source);
+            mirror_keys.hash(&mut self.digests.mirror);
+            self.digests.count += source_keys.len() as u64;
             let first_mismatch = |one: &NewestByKey, other: &NewestByKey| {
                 one.iter()
                     .filter(|(key, it)| other.get(key) != Some(it))
-                    .map(|(_, (at, _))| *at)
+                    .map(|(_, record)| record.offset)
                     .min()
             };
             first = [
                 first,
-                first_mismatch(&ours, &theirs),
-                first_mismatch(&theirs, &ours),
+                first_mismatch(&mirror_keys, &source_keys),
+                first_mismatch(&source_keys, &mirror_keys),
             ]
             .into_iter()
             .flatten()
@@ -327,22 +374,29 @@ impl Comparison<'_> {
     }
 }
 
-/// The newest records of the keys whose hashes leave this rest. `None` if they are too many.
+/// The newest committed record of each key in `share`. `None` if there are more than [`KEYS_MAX`].
 fn newest_by_key(
     client: &mut Client,
-    range: (&TopicPartition, Range<Offset>),
-    (modulus, rest): (u64, u64),
+    partition: &TopicPartition,
+    range: Range<Offset>,
+    share: KeyShare,
     is_wanted: &dyn Fn() -> bool,
 ) -> Result<Option<NewestByKey>> {
     let mut newest = NewestByKey::new();
-    for_each_committed_record(client, range, |_, record| {
+    for_each_committed_record(client, partition, range, |_, record| {
         let key = hash(record.key);
-        if record.key.is_some() && key % modulus == rest && newest.len() <= KEYS_MAX {
+        if record.key.is_some() && share.contains(key) && newest.len() <= KEYS_MAX {
             let headers: Vec<_> = record.headers.iter().map(|it| (it.key, it.value)).collect();
             let value = record
                 .value
                 .map(|value| hash((record.timestamp, value, headers)));
-            newest.insert(key, (record.offset, value));
+            newest.insert(
+                key,
+                NewestRecord {
+                    offset: record.offset,
+                    hash: value,
+                },
+            );
         }
         check_wanted(is_wanted)
     })?;

@@ -1,5 +1,13 @@
-//! A cut of a link's source, which no transaction crosses. It is **whole** once the mirror has all
-//! that its transactions wrote and read. A failover goes back to the last whole cut.
+//! A **cut** is a set of end offsets at the source that no transaction crosses. A cut is **whole**
+//! once the mirror has all that the cut's transactions wrote and read. A failover rewinds to the
+//! last whole cut.
+//!
+//! For example, a transaction writes to the partitions A and B:
+//!
+//! 1. The link takes cut 1. Then the transaction commits, and the link takes cut 2.
+//! 2. The mirror copies A with the commit marker. B lags, so cut 2 is not whole.
+//! 3. The source is lost. Keeping all records would commit the transaction in A and not in B.
+//! 4. The failover rewinds to cut 1. It removes the marker from A, and aborts the transaction.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Instant;
@@ -19,22 +27,23 @@ use streambus_proto::tenant::split;
 use crate::error::Result;
 use crate::requests::qualified_name;
 
-/// See the module. The link's status has it, from cluster version 6 on.
+/// A cut of all topics of a link. The link's status stores it, from cluster version 6 on.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct LinkCut {
     /// The cut has each transaction that was committed at this time.
     pub(crate) taken_ms: i64,
-    /// A failover leaves all other topics as they are.
+    /// By name. A failover rewinds no other topic.
     pub(crate) topics: BTreeMap<String, TopicCut>,
-    /// The groups that transactions commit offsets for, by their tenants and ids.
+    /// The groups that transactions commit offsets for, sorted by tenant and id.
     pub(crate) groups: Vec<GroupCut>,
 }
 
+/// One topic's part of a cut.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TopicCut {
-    /// The id of the topic here. A topic that is copied anew has another.
+    /// The local topic id. A topic that is deleted and copied again has another id.
     pub(crate) id: String,
-    /// By partition. A younger partition ends at 0.
+    /// The source's high watermarks, by partition. A partition that was added later ends at 0.
     pub(crate) ends: Vec<i64>,
     /// The partitions with transactions. They must be copied to their ends for the cut to be whole.
     pub(crate) transactional: BTreeMap<i32, TransactionalEnd>,
@@ -44,24 +53,27 @@ pub(crate) struct TopicCut {
     pub(crate) consumed: BTreeMap<i32, i64>,
 }
 
+/// What a cut knows about a partition with transactions, besides its end.
 #[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
 pub(crate) struct TransactionalEnd {
-    /// Each transaction before this offset has ended within the cut.
+    /// The source's last stable offset: each transaction before it has ended within the cut.
     pub(crate) stable: i64,
     /// The mirror had the records before this offset when the cut was taken.
     pub(crate) copied: i64,
 }
 
+/// One group's committed offsets in a cut.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) struct GroupCut {
     pub(crate) tenant: Option<String>,
     pub(crate) id: String,
-    /// Topic, partition, offset, leader epoch and metadata. Topics have their tenant in front.
+    /// Topic, partition, offset, leader epoch and metadata, stored as a JSON array each. A tenant's
+    /// topic is named `TENANT/NAME`.
     offsets: Vec<(String, i32, i64, Option<i32>, String)>,
 }
 
 impl TopicCut {
-    /// `copied` has the mirror's ends from before the cut.
+    /// Converts the source's answer. `copied` has the local high watermarks from before the cut.
     pub(crate) fn new(topic: &MirroredTopic, found: &CutTopic, copied: &Offsets) -> TopicCut {
         let mut cut = TopicCut::empty(topic);
         for (index, end) in (0..).zip(&found.ends) {
@@ -77,7 +89,7 @@ impl TopicCut {
         cut
     }
 
-    /// The topic before its first record.
+    /// The cut of a topic before its first record.
     pub(crate) fn empty(topic: &MirroredTopic) -> TopicCut {
         TopicCut {
             id: topic.id.to_string(),
@@ -90,13 +102,13 @@ impl TopicCut {
         Offset(end.copied().unwrap_or(0))
     }
 
-    /// A return to this cut changes no record before this offset.
+    /// A rewind to this cut changes no record before this offset.
     pub(crate) fn floor(&self, index: i32) -> Offset {
         let known = self.transactional.get(&index);
         known.map_or(self.end(index), |it| Offset(it.stable))
     }
 
-    /// Notes the offset of a group that transactions commit for.
+    /// Records that a transactional group has consumed a partition up to this offset.
     pub(crate) fn record_consumed(&mut self, index: i32, offset: Offset) {
         let offset = offset.min(self.end(index)).0;
         let highest = self.consumed.entry(index).or_default();
@@ -135,11 +147,11 @@ impl GroupCut {
         }
     }
 
-    /// Its positions, with the names that the group's tenant knows.
+    /// The group's positions. The topics are named as the tenant sees them, without `TENANT/`.
     pub(crate) fn positions(&self) -> GroupPositions {
         let all = self.offsets.iter();
         let positions = all.map(|(topic, index, offset, epoch, metadata)| {
-            let own = self.tenant.as_ref().and(split(topic));
+            let tenant_and_name = self.tenant.as_ref().and(split(topic));
             let position = GroupPosition {
                 commit: CommittedOffset {
                     offset: Offset(*offset),
@@ -147,7 +159,7 @@ impl GroupCut {
                 },
                 leader_epoch: epoch.map(LeaderEpoch),
             };
-            let topic = own.map_or(&**topic, |(_, name)| name);
+            let topic = tenant_and_name.map_or(&**topic, |(_, name)| name);
             (TopicPartition::new(topic, *index), position)
         });
         positions.inserted()
@@ -155,12 +167,13 @@ impl GroupCut {
 }
 
 impl LinkCut {
+    /// The topic's part of the cut. `None` if the cut lacks the topic, or has an earlier namesake.
     pub(crate) fn topic_cut(&self, topic: &MirroredTopic) -> Option<&TopicCut> {
         let known = self.topics.get(&topic.name);
         known.filter(|known| known.id == topic.id.to_string())
     }
 
-    /// Those of a tenant have its id in front.
+    /// The names of the cut's groups. A tenant's group is named `TENANT/ID`.
     pub(crate) fn group_names(&self) -> impl Iterator<Item = String> {
         let all = self.groups.iter();
         all.map(|it| qualified_name(it.tenant.as_deref(), &it.id))
@@ -174,13 +187,26 @@ impl LinkCut {
     }
 }
 
-/// Whether the source had compacted records of a cut before the mirror got them.
+/// The result of [`GapSearch::search_topic`].
+#[derive(PartialEq, Eq)]
+pub(crate) enum GapOutcome {
+    NoGap,
+    Gap,
+    /// The deadline came first. The next search continues where this one ended.
+    TimedOut,
+}
+
+/// Finds out whether the source compacted records of a cut before the mirror copied them. Such a
+/// cut is unusable:
 ///
-/// The records that replaced them may lie beyond the cut, so a return to the cut would lose their
-/// keys. A gap that the mirror had before the cut was taken does no harm.
+/// 1. A key has a record at offset 10, and the cut ends at 15.
+/// 2. The key gets a new record at 20, and the source compacts offset 10 away.
+/// 3. The mirror copies the log with that gap. A rewind to 15 would lose the key altogether.
+///
+/// A gap that the mirror had before the cut was taken does no harm.
 #[derive(Default)]
 pub(crate) struct GapSearch {
-    /// Of each partition, the end of what was read without a gap. Cuts must come in their order.
+    /// For each partition, the offset up to which it has no gap. Search the cuts oldest first.
     searched: Offsets,
     compacted: BTreeSet<String>,
 }
@@ -200,20 +226,22 @@ impl GapSearch {
         Ok(())
     }
 
-    /// For a topic that has reached the cut. `None` if the time is over first.
+    /// Searches the transactional partitions of a topic for gaps. The topic must have reached
+    /// `cut`, and [`GapSearch::prepare`] must have been called for it.
     pub(crate) fn search_topic(
         &mut self,
         local: &mut Client,
-        (name, cut): (&str, &TopicCut),
+        name: &str,
+        cut: &TopicCut,
         deadline: Instant,
-    ) -> Result<Option<bool>> {
+    ) -> Result<GapOutcome> {
         if !self.compacted.contains(name) {
-            return Ok(Some(false));
+            return Ok(GapOutcome::NoGap);
         }
-        for (index, known) in &cut.transactional {
+        for (index, transactional_end) in &cut.transactional {
             let partition = TopicPartition::new(name, *index);
             let searched = self.searched.entry(partition.clone()).or_default();
-            let mut from = Offset(known.copied).max(*searched);
+            let mut from = Offset(transactional_end.copied).max(*searched);
             if from < cut.end(*index) {
                 from = from.max(
                     local
@@ -225,15 +253,15 @@ impl GapSearch {
             let mut cursor = RangeCursor::new(partition, range, Isolation::ReadUncommitted);
             while let Some(fetched) = local.read_next(&mut cursor)? {
                 if fetched.has_gaps() {
-                    return Ok(Some(true));
+                    return Ok(GapOutcome::Gap);
                 }
                 *searched = cursor.left().start;
                 if Instant::now() >= deadline && !cursor.left().is_empty() {
-                    return Ok(None);
+                    return Ok(GapOutcome::TimedOut);
                 }
             }
         }
-        Ok(Some(false))
+        Ok(GapOutcome::NoGap)
     }
 }
 

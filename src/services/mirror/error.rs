@@ -13,7 +13,7 @@ pub enum MirrorError {
     /// There is no such link or topic.
     #[error("{0}")]
     NotFound(String),
-    /// The state of the link forbids it.
+    /// The state of the link or of its source forbids the operation.
     #[error("{0}")]
     Conflict(String),
     /// A cluster cannot be reached, or refuses.

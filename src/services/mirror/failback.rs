@@ -1,7 +1,10 @@
 //! Makes the old source a mirror of the cluster that took over.
 //!
-//! A topic becomes read-only, its tail goes into a file, and only then is it cut. A topic that is a
-//! mirror already is left alone, so a second run cuts nothing twice.
+//! A failback runs on the old source, so "local" and "here" mean that cluster. The cluster that
+//! took over is the **new source**. In this module, to **cut** means to truncate a log.
+//!
+//! Each topic becomes read-only, its tail is saved to a file, and only then is the topic cut. A
+//! topic that is a mirror already is left alone, so a second run cuts nothing twice.
 
 pub(crate) mod groups;
 pub(crate) mod steps;
@@ -35,12 +38,14 @@ use crate::tail_file::TailFile;
 
 const WAIT_PAUSE: Duration = Duration::from_millis(200);
 
-/// A topic here, and the one that took over from it.
+/// A local topic that is to become a mirror of the topic that took over from it.
 pub(crate) struct FailbackTopic {
     pub(crate) own: Topic,
+    /// The former mirror at the new source, with its forks.
     successor: MirroredTopic,
+    /// What the local topic will mirror.
     source: MirrorSource,
-    /// Whether an earlier run has cut it.
+    /// Whether an earlier run has cut the topic.
     pub(crate) is_cut: bool,
 }
 
@@ -51,11 +56,11 @@ pub struct Tail {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The offset at which it is cut.
+    /// The offset at which the partition is truncated.
     pub cut: i64,
-    /// Its end before the cut.
+    /// The partition's end before the truncation.
     pub end: i64,
-    /// The committed records in the file. `None` in a dry run.
+    /// The number of committed records in the file. `None` in a dry run.
     pub saved: Option<u64>,
     /// The file, if it has records of this partition.
     pub file: Option<PathBuf>,
@@ -66,12 +71,13 @@ pub struct Tail {
 }
 
 impl Tail {
-    /// Whether readers here may have seen records that the other cluster lacks.
+    /// Whether consumers here may have seen records that the new source lacks.
     fn loses_records(&self) -> bool {
         self.cut < self.end || self.saved > Some(0)
     }
 }
 
+/// Of two switches of one topic, the later one has the larger sum, if records came in between.
 fn fork_sum(topic: &MirroredTopic) -> i128 {
     topic
         .forks
@@ -80,8 +86,9 @@ fn fork_sum(topic: &MirroredTopic) -> i128 {
         .sum()
 }
 
-/// A link takes a topic with two underscores in front only by its name. These settings name each
-/// such topic that their pattern matches, and that `other` has taken over.
+/// A link copies a topic that begins with two underscores only if `topics` spells out its name.
+/// Returns `settings` with the name of each such topic that their pattern matches and that the new
+/// source has taken over.
 fn name_taken_over_topics(
     settings: &LinkSettings,
     local: &mut Client,
@@ -89,14 +96,14 @@ fn name_taken_over_topics(
 ) -> Result<LinkSettings> {
     let selection = settings.selection()?;
     let mut named = settings.clone();
-    let own: HashSet<_> = local
+    let local_ids: HashSet<_> = local
         .metadata(None)?
         .topics
         .iter()
         .map(|it| it.id)
         .collect();
     for topic in source_mirrors(new_source)?.topics {
-        if own.contains(&topic.source.topic_id)
+        if local_ids.contains(&topic.source.topic_id)
             && !topic.state.is_mirror()
             && !selection.spells_out(&topic.name)
             && selection.reason_left_out(&topic.name).is_some()
@@ -116,11 +123,12 @@ fn source_mirrors(new_source: &mut Client) -> Result<Mirrors> {
     })
 }
 
-/// The topics of this cluster from which `other` has taken over.
+/// The selected local topics that the new source has taken over, sorted by name.
 pub(crate) fn find_failback_topics(
     local: &mut Client,
     new_source: &mut Client,
-    (link, selection): (&str, &LinkSelection),
+    link: &str,
+    selection: &LinkSelection,
 ) -> Result<Vec<FailbackTopic>> {
     let at_source = source_mirrors(new_source)?;
     let local_mirrors = latest_mirrors(local, true)?;
@@ -185,7 +193,7 @@ pub(crate) fn find_failback_topics(
     Ok(found)
 }
 
-/// The selected topics of this cluster that neither return nor are mirrors.
+/// The selected local topics that do not fail back, and that are no mirrors either.
 pub(crate) fn topics_left_out(
     local: &mut Client,
     selection: &LinkSelection,
@@ -214,8 +222,12 @@ impl FailbackTopic {
             .find(|fork| fork.partition == index)
     }
 
-    /// Where a partition is cut: at the fork, or earlier if this cluster has lost records before it
-    /// and has given their offsets to others.
+    /// The offset at which a partition is truncated. That is the fork, unless this cluster has lost
+    /// records before the fork and has given their offsets to other records:
+    ///
+    /// 1. The new source forked at offset 100, and its last copied batch has leader epoch 5.
+    /// 2. This cluster lost offsets 90 to 99, and wrote other records there in epoch 6.
+    /// 3. Epoch 5 ends at 90 here, so the cut is at 90. Without any epoch 5 here, it is at 0.
     fn cut_offset(&self, local: &mut Client, partition: &TopicPartition) -> Result<Offset> {
         let Some(fork) = self.fork(partition.index) else {
             return Ok(Offset(0));
@@ -228,7 +240,7 @@ impl FailbackTopic {
             current: LeaderEpoch(-1),
             wanted: last,
         };
-        // The leader may have to ask the store for an old epoch.
+        // The leader may have to read an old epoch from tiered storage, so the request is retried.
         let ends = local.retrying(|local| {
             let leader = local.router().leader(partition);
             local
@@ -243,7 +255,7 @@ impl FailbackTopic {
         })
     }
 
-    /// The tails as they are now.
+    /// What the failback would remove from each partition now.
     pub(crate) fn find_tails(
         &self,
         local: &mut Client,
@@ -266,7 +278,8 @@ impl FailbackTopic {
         let tail = |partition: &TopicPartition| {
             let end = ends[partition];
             let cut = self.cut_offset(local, partition)?.min(end);
-            // This log cannot go on if the other has lost records or tombstones after the cut.
+            // The partition is copied anew if the new source has deleted records after the cut. The
+            // same holds if compaction on either side may have worked on records after the cut.
             let anew = cut.0 > 0
                 && (new_source
                     .log_range(partition, Isolation::ReadUncommitted)?
@@ -296,7 +309,7 @@ impl FailbackTopic {
         Ok(local.alter_mirror(&self.own.name, &MirrorChange::Freeze(reason), false)?)
     }
 
-    /// Waits until the read-only topic grows no more.
+    /// Waits until the read-only topic has no open transaction. After that, it no longer grows.
     pub(crate) fn await_transactions_end(
         &self,
         local: &mut Client,
@@ -319,10 +332,12 @@ impl FailbackTopic {
         Ok(())
     }
 
-    /// Writes the committed records that the cut loses to a file, durably.
+    /// Durably writes the committed records that the truncation loses to a file. Sets `saved` and
+    /// `file` in each tail.
     pub(crate) fn save_tails(
         &self,
-        (local, new_source): (&mut Client, &mut Client),
+        local: &mut Client,
+        new_source: &mut Client,
         tails: &mut [Tail],
         request: &Failback<'_>,
     ) -> Result<()> {
@@ -340,49 +355,53 @@ impl FailbackTopic {
         };
         let partitions: Vec<TopicPartition> = partitions_of(&self.own).collect();
         for (partition, tail) in partitions.iter().zip(&mut *tails) {
-            // The other cluster has aborted these, though they may have been committed here.
-            let listed = self
-                .fork(partition.index)
-                .map_or(Some(TransactionStarts::new()), |fork| {
-                    transactions_aborted_by_switch(new_source, partition, fork)
-                });
-            let aborted = listed.map_or_else(
-                || transactions_open_at(local, partition, Offset(tail.cut)),
-                Ok,
-            )?;
+            // The switch has aborted these transactions, though they may have committed here. So
+            // their records before the cut are lost too.
+            let listed = match self.fork(partition.index) {
+                Some(fork) => transactions_aborted_by_switch(new_source, partition, fork),
+                None => Some(TransactionStarts::new()),
+            };
+            let aborted = match listed {
+                Some(aborted) => aborted,
+                None => transactions_open_at(local, partition, Offset(tail.cut))?,
+            };
             let first = aborted
                 .values()
                 .copied()
                 .fold(Offset(tail.cut), Offset::min);
             let mut saved = 0;
             let mut write = |batch: &BatchView<'_>, record: &Record<'_>| {
-                let begun = batch
+                let transaction_start = batch
                     .producer_id()
                     .and_then(|producer| aborted.get(&producer));
-                if record.offset.0 < tail.cut && begun.is_none_or(|first| record.offset < *first) {
+                if record.offset.0 < tail.cut
+                    && transaction_start.is_none_or(|first| record.offset < *first)
+                {
                     return Ok(());
                 }
                 saved += 1;
                 file.write(&line(partition, record)).map_err(write_error)
             };
             let read = |local: &mut Client, range| {
-                for_each_committed_record(local, (partition, range), &mut write)
+                for_each_committed_record(local, partition, range, &mut write)
             };
             if let Some(start) =
-                read_past_retention(local, (partition, first..Offset(tail.end)), read)?
+                read_past_retention(local, partition, first..Offset(tail.end), read)?
             {
                 note(&format!(
                     "offsets {first} to {} of {partition} were deleted here, and may be neither mirrored nor saved",
                     start.0 - 1
                 ));
             }
-            (tail.saved, tail.file) = (Some(saved), (saved > 0).then(|| path.clone()));
+            tail.saved = Some(saved);
+            tail.file = (saved > 0).then(|| path.clone());
         }
         file.publish().map_err(write_error)
     }
 
-    /// Replaces the topic with an empty mirror. Its new id makes every registry forget what it has
-    /// read. A registry might not notice a cut, because the log soon has its old length.
+    /// Replaces a schemas topic with an empty mirror. The new topic id makes every registry forget
+    /// what it has read. A registry might miss a truncation, because the log soon has its old
+    /// length again.
     pub(crate) fn recreate(&self, local: &mut Client) -> Result<()> {
         let name = &*self.own.name;
         let configs = local
@@ -394,6 +413,7 @@ impl FailbackTopic {
         crate::follow::create_mirror_topic(local, &self.own, self.source.clone(), &configs[name])
     }
 
+    /// Truncates each partition, and makes the topic a mirror.
     pub(crate) fn cut_at(&self, local: &mut Client, tails: &[Tail]) -> Result<()> {
         let change = MirrorChange::Cut {
             source: self.source.clone(),

@@ -1,4 +1,4 @@
-//! Makes mirrors writable without their source, and says how far each partition came.
+//! Makes mirrors writable without their source, and reports how much each partition has copied.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -12,7 +12,7 @@ use streambus_proto::ids::LeaderEpoch;
 
 use crate::cut::LinkCut;
 use crate::error::{MirrorError, Result};
-use crate::follow::not_carried;
+use crate::follow::uncopied_state;
 use crate::operations::matching_topics;
 use crate::options::{
     LinkEnding, LinkOptions, edit_link_options, find_link, latest_mirrors, topics_of_link,
@@ -27,22 +27,22 @@ use crate::status::{LinkStatus, TopicStatus};
 use crate::tail_file::RecordLine;
 use crate::torn::{ProducerAtRisk, add_risks_to_report};
 
-/// Longer than an election.
+/// How long a failover waits for the status topic to get a leader. An election takes less.
 const STATUS_PATIENCE: Duration = Duration::from_secs(15);
 const STATUS_PAUSE: Duration = Duration::from_millis(200);
 
-/// What a switch has brought, and what not.
+/// The result of a promotion or a failover: what was copied, and what is missing.
 #[derive(Debug, Clone, Serialize)]
 pub struct SwitchReport {
-    /// How far each partition came.
+    /// Where each partition leaves its source.
     pub partitions: Vec<PartitionSwitch>,
-    /// What is missing besides their tails.
+    /// What is missing, besides the newest records of the partitions.
     pub notes: Vec<String>,
     /// The groups whose offsets may be ahead of the records that they wrote.
     pub groups_at_risk: Vec<String>,
     /// The producers whose last transactions may be torn.
     pub producers_at_risk: Vec<ProducerAtRisk>,
-    /// The partitions that are known to be behind those, as `TOPIC-NUMBER`.
+    /// The partitions that may lack records of those transactions, as `TOPIC-NUMBER`.
     pub partitions_at_risk: Vec<String>,
     /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
@@ -54,15 +54,15 @@ pub struct SwitchReport {
 /// Where a partition leaves its source.
 #[derive(Debug, Clone, Serialize)]
 pub struct PartitionSwitch {
-    /// Its topic.
+    /// The topic's name.
     pub topic: String,
-    /// Its number.
+    /// The partition's index.
     pub partition: i32,
     /// The offset after the last mirrored batch.
     pub offset: i64,
     /// The source's end, as last heard. The source may have gone on after that. `None` if unknown.
     pub source_end: Option<i64>,
-    /// The number of offsets at the front that the source still had, and the mirror no longer.
+    /// The number of old offsets that the source still had, and the mirror no longer has.
     pub removed: i64,
     /// The number of copied offsets after `offset` that this run removes, so that no transaction
     /// is torn.
@@ -71,19 +71,20 @@ pub struct PartitionSwitch {
     pub file: Option<PathBuf>,
     /// The number of transactions that were open, and are aborted.
     pub aborted_count: i32,
-    /// All of them, while the log has their markers.
+    /// The aborted transactions. The list may be incomplete once the log has lost their markers.
     pub aborted: Vec<AbortedTransaction>,
 }
 
 impl PartitionSwitch {
-    fn add_source_offsets(&mut self, known: &TopicStatus) {
+    /// Fills in `source_end` and `removed` from the link's status.
+    fn add_source_offsets(&mut self, topic_status: &TopicStatus) {
         // A stopped topic's source may have other records at the same offsets.
-        let end = known
+        let end = topic_status
             .source_ends
             .get(&self.partition)
-            .filter(|end| known.stop.is_none() || **end > self.offset);
+            .filter(|end| topic_status.stop.is_none() || **end > self.offset);
         self.source_end = end.map(|end| self.offset.max(*end));
-        let removed = known.removed.get(&self.partition);
+        let removed = topic_status.removed.get(&self.partition);
         self.removed = removed.map_or(0, |range| range.end - range.start);
     }
 }
@@ -91,24 +92,25 @@ impl PartitionSwitch {
 /// A transaction that a switch aborts in one partition.
 #[derive(Debug, Clone, Serialize)]
 pub struct AbortedTransaction {
-    /// Its producer.
+    /// The transaction's producer.
     pub producer_id: i64,
-    /// Its first offset there.
+    /// The transaction's first offset in the partition.
     pub first_offset: i64,
 }
 
-/// Pauses the stored queries that use one of these topics, which lose records. Returns notes.
+/// A callback that pauses the stored queries that use one of the given topics, because these topics
+/// lose records. The callback returns notes.
 pub type VoidQueries<'a> = &'a dyn Fn(&mut Client, &BTreeSet<&str>) -> Vec<String>;
 
 /// A request to make mirrors writable without their source.
 pub struct Failover<'a> {
-    /// The link.
+    /// The link's name.
     pub name: &'a str,
     /// Only the topics that match this pattern.
     pub topics: Option<&'a str>,
-    /// Where the records go that are newer than the last whole cut.
+    /// The folder for the records that a rewind to the last whole cut removes.
     pub folder: &'a Path,
-    /// How such a record is written.
+    /// Formats one such record.
     pub line: RecordLine,
     /// Whether to keep all copied records, also if that tears transactions.
     pub allows_torn: bool,
@@ -118,10 +120,11 @@ pub struct Failover<'a> {
     pub void_queries: VoidQueries<'a>,
 }
 
-/// What a failover does before its switches.
+/// The result of planning the rewind, which comes before any topic switches.
 #[derive(Default)]
 struct Preparation {
     tails: BTreeMap<TopicPartition, RewoundTail>,
+    /// By topic: the file with the records that the rewind removes.
     files: BTreeMap<String, PathBuf>,
     has_unmoved_groups: bool,
     notes: Vec<String>,
@@ -133,7 +136,7 @@ impl Failover<'_> {
     /// Fails over the link, or those of its topics that the pattern chooses.
     ///
     /// # Errors
-    /// If a partition has no leader, or the folder cannot be written. Run it again then.
+    /// If a partition has no leader, or the folder cannot be written. Run the failover again.
     pub fn run(&self, client: &mut Client) -> Result<SwitchReport> {
         let client = &mut all_tenants_client(client)?;
         let name = self.name;
@@ -145,7 +148,7 @@ impl Failover<'_> {
         let options = find_link(&mirrors, name)
             .and_then(LinkOptions::from_link)
             .ok();
-        // The link ends only after the plans are made.
+        // A link ends only after all its rewinds are planned, so a link that has ended needs none.
         let has_ended = options.as_ref().is_some_and(|it| it.ending.is_some());
         let mut prepared = Preparation::default();
         if before.cut.is_some() && !has_ended {
@@ -154,7 +157,7 @@ impl Failover<'_> {
         if self.dry_run {
             return match prepared.failures.pop_first() {
                 Some((_, error)) => Err(error),
-                None => build_report(client, (name, self.topics), &before, Some(prepared)),
+                None => build_report(client, name, self.topics, &before, Some(prepared)),
             };
         }
         if options.is_some() && self.topics.is_none() && prepared.failures.is_empty() {
@@ -166,21 +169,22 @@ impl Failover<'_> {
         }
         let mirrors = latest_mirrors(client, false)?;
         let mut status = last_status(client, name, &mirrors);
-        let mut left = matching_topics(&mirrors, name, self.topics)?;
-        left.retain(|it| it.state.is_mirror() && !prepared.failures.contains_key(&it.name));
-        let switched = switch_all(client, &left, &status);
+        let mut to_switch = matching_topics(&mirrors, name, self.topics)?;
+        to_switch.retain(|it| it.state.is_mirror() && !prepared.failures.contains_key(&it.name));
+        let switched = switch_all(client, &to_switch, &status);
         if let Some((_, error)) = prepared.failures.pop_first() {
             return Err(error);
         }
         switched?;
-        // Offsets may have been copied until the switch.
+        // The link may have copied group offsets up to the switch, so all three reads count.
         let after = last_status(client, name, &mirrors);
         status.groups_ahead.extend(before.groups_ahead);
         status.groups_ahead.extend(after.groups_ahead);
-        build_report(client, (name, self.topics), &status, Some(prepared))
+        build_report(client, name, self.topics, &status, Some(prepared))
     }
 
-    /// Refuses a user who may not read the cut. The failover would tear transactions unasked.
+    /// Refuses a user who may not read the status topic. Without the cut in the status, the
+    /// failover would tear transactions although the user has not allowed that.
     fn require_status(&self, client: &mut Client) -> Result<()> {
         if self.allows_torn || !status::is_read_denied(client) {
             return Ok(());
@@ -191,14 +195,14 @@ impl Failover<'_> {
         )))
     }
 
-    /// Plans the return to the last whole cut, and moves the readers there.
+    /// Stops the topics, plans their rewind to the last whole cut, and moves their groups there.
     fn prepare(&self, client: &mut Client, mirrors: &Mirrors) -> Result<Preparation> {
         let mut prepared = Preparation::default();
         for topic in matching_topics(mirrors, self.name, self.topics)? {
             let takes_batches = matches!(topic.state, MirrorState::Mirroring | MirrorState::Paused);
             match (self.dry_run, self.allows_torn) {
                 (false, false) if takes_batches => rewind::stop_for_failover(client, topic)?,
-                // An earlier run may have planned a rewind.
+                // Cancels the rewind that an earlier run may have planned.
                 (false, true) if is_failing_over(topic) => {
                     let count = topic.partition_count.unsigned_abs() as usize;
                     client.plan_rewind(topic.id, &vec![None; count])?;
@@ -206,7 +210,8 @@ impl Failover<'_> {
                 _ => {}
             }
         }
-        // No floor rises any more, so none is beyond the cut in this status.
+        // The topics have stopped, so their floors no longer rise. No floor is beyond the cut in a
+        // status that is read from now on.
         let mirrors = latest_mirrors(client, true)?;
         await_status(client, self.name);
         let status = status::read::<LinkStatus>(client, self.name)?.unwrap_or_default();
@@ -227,12 +232,17 @@ impl Failover<'_> {
                 if self.dry_run {
                     return Ok(None);
                 }
-                rewind.save_and_plan(client, topic, (self.folder, self.line))
+                rewind.save_and_plan(client, topic, self.folder, self.line)
             });
             let name = topic.name.clone();
             match planned {
-                Ok(file) => prepared.files.extend(file.map(|file| (name, file))),
-                Err(error) => drop(prepared.failures.insert(name, error)),
+                Ok(None) => {}
+                Ok(Some(file)) => {
+                    prepared.files.insert(name, file);
+                }
+                Err(error) => {
+                    prepared.failures.insert(name, error);
+                }
             }
         }
         if !self.dry_run {
@@ -248,27 +258,35 @@ impl Failover<'_> {
     }
 }
 
-/// One topic without a leader must not keep the others read-only.
+/// Switches the topics, and returns the first failure. Tries all topics, because one without a
+/// leader must not keep the others read-only.
 fn switch_all(client: &mut Client, topics: &[&MirroredTopic], status: &LinkStatus) -> Result<()> {
     let mut failures = Vec::new();
     for topic in topics {
-        let known = status.topics.get(&topic.name);
-        let source_epoch = known.map(|it| LeaderEpoch(it.source_epoch));
-        if topic.state == MirrorState::Cutting {
-            failures.extend(client.settle_mirror(&topic.name).err());
+        let topic_status = status.topics.get(&topic.name);
+        let source_epoch = topic_status.map(|it| LeaderEpoch(it.source_epoch));
+        if topic.state == MirrorState::Cutting
+            && let Err(error) = client.settle_mirror(&topic.name)
+        {
+            failures.push(error);
         }
         let change = MirrorChange::Switch { source_epoch };
-        failures.extend(client.alter_mirror(&topic.name, &change, false).err());
+        if let Err(error) = client.alter_mirror(&topic.name, &change, false) {
+            failures.push(error);
+        }
     }
     for topic in topics {
-        failures.extend(client.settle_mirror(&topic.name).err());
+        if let Err(error) = client.settle_mirror(&topic.name) {
+            failures.push(error);
+        }
     }
     let failure = failures.into_iter().next();
     failure.map_or(Ok(()), |error| Err(error.into()))
 }
 
 impl Preparation {
-    /// Adds the rewind to a report. A dry run has the ends from before it.
+    /// Replaces the entries of the rewound partitions in a report. In a dry run, the report would
+    /// otherwise show their ends from before the rewind.
     fn add_to_report(self, report: &mut SwitchReport) {
         for one in &mut report.partitions {
             let partition = TopicPartition::new(&*one.topic, one.partition);
@@ -285,7 +303,7 @@ impl Preparation {
                 removed: one.removed,
                 rewound: removed.end.0 - removed.start.0,
                 file: self.files.get(&one.topic).cloned(),
-                ..partition_switch(&one.topic, (one.partition, removed.start.0), aborted)
+                ..partition_switch(&one.topic, one.partition, removed.start.0, aborted)
             };
         }
         let topics: BTreeSet<&str> = self.tails.keys().map(|it| &*it.topic).collect();
@@ -301,17 +319,19 @@ impl Preparation {
     }
 }
 
-/// The status has the cut, so a failover waits while its topic gets a new leader.
+/// Waits while the status topic gets a new leader, because the status has the cut.
 fn await_status(client: &mut Client, name: &str) {
     let deadline = Instant::now() + STATUS_PATIENCE;
-    let may_come = |error| matches!(error, MirrorError::Client(cause) if cause.may_pass());
-    while status::read::<LinkStatus>(client, name).is_err_and(may_come) && Instant::now() < deadline
+    let is_retriable = |error| matches!(error, MirrorError::Client(cause) if cause.may_pass());
+    while status::read::<LinkStatus>(client, name).is_err_and(is_retriable)
+        && Instant::now() < deadline
     {
         std::thread::sleep(STATUS_PAUSE);
     }
 }
 
-/// A switch needs no status, so one that cannot be read has only a note.
+/// The link's stored status, with the reasons of the stopped topics. A switch works without a
+/// status, so an unreadable one becomes an empty one with a note.
 fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus {
     let unknown = |why: String| LinkStatus {
         notes: vec![format!(
@@ -333,27 +353,24 @@ fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus
     status
 }
 
-/// The link's notes, and what these topics lack besides their tails.
+/// The link's notes, and a note for each stopped topic and each partition that has no mirror.
 pub(crate) fn loss_notes(status: &LinkStatus, topics: &[&MirroredTopic]) -> Vec<String> {
     let mut notes = status.notes.clone();
     for topic in topics {
-        let (name, Some(known)) = (&topic.name, status.topics.get(&topic.name)) else {
+        let (name, Some(topic_status)) = (&topic.name, status.topics.get(&topic.name)) else {
             continue;
         };
         notes.extend(
-            known
+            topic_status
                 .stop
                 .iter()
                 .map(|reason| format!("topic {name} had stopped: {reason}")),
         );
-        notes.extend(
-            known
-                .source_ends
-                .range(topic.partition_count..)
-                .map(|(index, end)| {
-                    format!("{name}-{index} is not mirrored; it ends at offset {end} at the source")
-                }),
-        );
+        notes.extend(topic_status.source_ends.range(topic.partition_count..).map(
+            |(index, end)| {
+                format!("{name}-{index} is not mirrored; it ends at offset {end} at the source")
+            },
+        ));
     }
     notes
 }
@@ -365,22 +382,22 @@ pub(crate) fn group_risk_notes(status: &LinkStatus, topics: &[&MirroredTopic]) -
     groups.iter().map(|name| group_risk_note(name)).collect()
 }
 
-/// The groups whose offsets may be ahead of what they wrote. Those of a cut are not, if the cut has
-/// all topics.
+/// The groups whose offsets may be ahead of the records that they wrote. The groups of `cut` are
+/// safe, provided that the cut includes all topics.
 fn groups_at_risk(
     status: &LinkStatus,
     cut: Option<&LinkCut>,
     topics: &[&MirroredTopic],
 ) -> Vec<String> {
     let has_topic = |cut: &LinkCut, topic: &MirroredTopic| {
-        let known = status.topics.get(&topic.name);
-        known.is_none_or(|it| it.stop.is_none() && cut.topic_cut(topic).is_some())
+        let topic_status = status.topics.get(&topic.name);
+        topic_status.is_none_or(|it| it.stop.is_none() && cut.topic_cut(topic).is_some())
     };
     let whole = cut.filter(|cut| topics.iter().all(|topic| has_topic(cut, topic)));
-    let fitting: Vec<String> = whole.into_iter().flat_map(LinkCut::group_names).collect();
+    let safe_groups: Vec<String> = whole.into_iter().flat_map(LinkCut::group_names).collect();
     let ahead = status.groups_ahead.keys();
     ahead
-        .filter(|name| !fitting.contains(name))
+        .filter(|name| !safe_groups.contains(name))
         .cloned()
         .collect()
 }
@@ -391,7 +408,7 @@ fn group_risk_note(group: &str) -> String {
     )
 }
 
-/// What a promotion has brought, or where the partitions stand before one.
+/// The report of a finished promotion, or of where the partitions stand before one.
 ///
 /// # Errors
 /// If there is no such link or topic.
@@ -402,21 +419,24 @@ pub fn promotion(client: &mut Client, name: &str, topics: Option<&str>) -> Resul
     status
         .notes
         .extend(status.job.take().into_iter().flat_map(|job| job.notes));
-    build_report(client, (name, topics), &status, None)
+    build_report(client, name, topics, &status, None)
 }
 
+/// Reports on the link's topics that match the pattern `topics`. `failover` is `None` for a
+/// promotion.
 fn build_report(
     client: &mut Client,
-    (name, topics): (&str, Option<&str>),
+    name: &str,
+    topics: Option<&str>,
     status: &LinkStatus,
     failover: Option<Preparation>,
 ) -> Result<SwitchReport> {
-    let is_forced = failover.is_some();
+    let is_failover = failover.is_some();
     let mirrors = latest_mirrors(client, true)?;
     let all = topics_of_link(&mirrors, name)
         .into_iter()
         .map(|it| &*it.name);
-    let unknown = unmatched_names(topics.unwrap_or_default(), all);
+    let unknown_topics = unmatched_names(topics.unwrap_or_default(), all);
     let topics = matching_topics(&mirrors, name, topics)?;
     let options = find_link(&mirrors, name).and_then(LinkOptions::from_link);
     let settings = options.map_or_else(|_| LinkSettings::new(String::new()), |it| it.settings);
@@ -426,11 +446,11 @@ fn build_report(
         groups_at_risk: Vec::new(),
         producers_at_risk: Vec::new(),
         partitions_at_risk: Vec::new(),
-        not_carried: not_carried((client, &mirrors), name, &settings).0,
+        not_carried: uncopied_state(client, &mirrors, name, &settings).kinds,
         has_unmoved_groups: false,
     };
     report.notes.extend(
-        unknown
+        unknown_topics
             .iter()
             .map(|topic| format!("link {name} has no topic {topic} to switch")),
     );
@@ -443,24 +463,25 @@ fn build_report(
         );
     }
     for topic in &topics {
-        let mut own = if topic.state.is_mirror() {
+        let mut switches = if topic.state.is_mirror() {
             expected_switches(client, topic)?
         } else {
             completed_switches(client, topic)
         };
-        if let Some(known) = status.topics.get(&topic.name) {
-            for one in &mut own {
-                one.add_source_offsets(known);
+        if let Some(topic_status) = status.topics.get(&topic.name) {
+            for one in &mut switches {
+                one.add_source_offsets(topic_status);
             }
         }
-        if is_forced && is_schemas_topic(&topic.name) {
+        if is_failover && is_schemas_topic(&topic.name) {
             let skips_ids = client.cluster_version()? >= Some(3);
             report.notes.extend(
-                own.iter()
+                switches
+                    .iter()
                     .filter_map(|one| lost_schemas_note(one, skips_ids)),
             );
         }
-        report.partitions.extend(own);
+        report.partitions.extend(switches);
     }
     if let Some(prepared) = failover {
         let cut = choose_cut(client, status, &topics);
@@ -473,13 +494,15 @@ fn build_report(
         report.notes.extend(risks);
         report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
         prepared.add_to_report(&mut report);
-        add_risks_to_report(client, (status, cut), all, &mut report);
+        add_risks_to_report(client, status, cut, all, &mut report);
     }
     let mut seen = BTreeSet::new();
     report.notes.retain(|note| seen.insert(note.clone()));
     Ok(report)
 }
 
+/// A warning if a schemas topic may lack records after a failover. `skips_ids` says whether the
+/// registry avoids the ids that the source may have assigned.
 fn lost_schemas_note(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
     let lacks = match switch.source_end {
         Some(end) if end > switch.offset => "lacks",
@@ -499,7 +522,8 @@ fn lost_schemas_note(switch: &PartitionSwitch, skips_ids: bool) -> Option<String
 
 fn partition_switch(
     topic: &str,
-    (partition, offset): (i32, i64),
+    partition: i32,
+    offset: i64,
     aborted: Vec<AbortedTransaction>,
 ) -> PartitionSwitch {
     PartitionSwitch {
@@ -515,6 +539,7 @@ fn partition_switch(
     }
 }
 
+/// Where the partitions of a topic have switched.
 fn completed_switches(client: &mut Client, topic: &MirroredTopic) -> Vec<PartitionSwitch> {
     let of_fork = |fork: &Fork| {
         let all = transactions_aborted_by_switch(
@@ -531,7 +556,8 @@ fn completed_switches(client: &mut Client, topic: &MirroredTopic) -> Vec<Partiti
             aborted_count: fork.aborted_count,
             ..partition_switch(
                 &topic.name,
-                (fork.partition, fork.offset.0),
+                fork.partition,
+                fork.offset.0,
                 aborted.collect(),
             )
         }
@@ -539,21 +565,23 @@ fn completed_switches(client: &mut Client, topic: &MirroredTopic) -> Vec<Partiti
     topic.forks.iter().map(of_fork).collect()
 }
 
+/// Where the partitions of a mirror would switch now.
 fn expected_switches(client: &mut Client, topic: &MirroredTopic) -> Result<Vec<PartitionSwitch>> {
     let partitions =
         (0..topic.partition_count).map(|index| TopicPartition::new(topic.name.as_str(), index));
     let partitions: Vec<TopicPartition> = partitions.collect();
     let open = client.open_transactions(&partitions)?;
     let of_partition = |partition: &TopicPartition| {
-        let own = open.iter().filter(|one| one.partition == *partition);
-        let aborted = own.map(|one| AbortedTransaction {
+        let open_here = open.iter().filter(|one| one.partition == *partition);
+        let aborted = open_here.map(|one| AbortedTransaction {
             producer_id: one.producer.0,
             first_offset: one.start.0,
         });
         let end = client.mirror_position(partition)?.log_end;
         Ok(partition_switch(
             &topic.name,
-            (partition.index, end.0),
+            partition.index,
+            end.0,
             aborted.collect(),
         ))
     };

@@ -1,7 +1,9 @@
-//! Follows all of a source but its records, measures the lag, and runs the link's job.
+//! Copies everything except records from a source: topics, configs, group offsets, ACLs and
+//! tenants. Also measures the lag, and runs the link's job.
 //!
-//! Only the node that leads the status topic does this. Every step compares both sides and mends
-//! the difference, so the next leader can take over at any point.
+//! Only the node that leads the status topic does this, in one round each second. Every step
+//! compares both clusters and corrects the difference, so the next leader can take over at any
+//! point.
 
 mod acls;
 mod cuts;
@@ -41,40 +43,43 @@ use crate::source::SourceClient;
 use crate::status::{JobState, JobStatus, LinkStatus};
 use crate::{identity, status};
 
-pub(crate) use schemas::{hidden_schemas_note, not_carried};
+pub(crate) use schemas::{UncopiedState, hidden_schemas_note, uncopied_state};
 pub(crate) use topics::{create_mirror_topic, plan_new_topics, topics_mirrored_from};
 
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
-/// The pause while a job runs. Producers wait during a promotion.
+/// The interval while a job runs. It is short, because producers wait during a promotion.
 const JOB_ROUND_INTERVAL: Duration = Duration::from_millis(100);
 /// How often settings and ACLs are compared.
 const SETTINGS_EVERY: Duration = Duration::from_secs(3);
 /// The most notes of one kind. The others are counted.
 const NOTES_MAX: usize = 1_000;
 
-/// The state of the node that follows a link.
+/// The state of the one node that follows a link. This is no follower replica in Kafka's sense.
 struct LinkFollower {
     link: Arc<ActiveLink>,
     local: LocalClient,
     source: SourceClient,
+    /// What each round writes to the status topic.
     status: LinkStatus,
+    /// The notes for the status, by kind. Each step replaces the notes of its own kind.
     notes: BTreeMap<&'static str, Vec<String>>,
-    /// For each topic, ends of the source that the mirror has not reached, and their time.
-    lag_targets: BTreeMap<String, (i64, Offsets)>,
-    /// Since when the source does not list a topic.
+    /// By topic. A busy mirror is always a little behind, so its lag in time is measured by when it
+    /// reaches earlier ends of the source.
+    lag_targets: BTreeMap<String, SourceEnds>,
+    /// For each mirror that the source does not list, the time when that was first seen.
     missing_since: BTreeMap<String, Instant>,
     /// Whether the source had topics to create in this round.
     has_new_topics: bool,
     /// Whether the status may have the fields of cluster version 4.
     has_fourth_version: bool,
-    /// Whether a failover can go back to a cut.
+    /// Whether the cluster has version 6, from which on a failover can rewind to a cut.
     has_sixth_version: bool,
     cuts: cuts::Cuts,
     log_starts: fronts::LogStarts,
     groups: groups::GroupPass,
     tenants: tenants::Tenants,
     resource_names: acls::KnownNames,
-    /// Why rights or settings may be behind. A promotion waits for them.
+    /// Why ACLs, tenants or configs may be out of date. A promotion waits while this is set.
     promotion_blocker: Option<String>,
     settings_compared: Option<Instant>,
     tenants_counted: Option<Instant>,
@@ -83,9 +88,15 @@ struct LinkFollower {
     verification: Option<verify::Verification>,
 }
 
-/// Both sides at one time.
+/// The source's high watermarks at one time, which the mirror has yet to reach.
+struct SourceEnds {
+    read_ms: i64,
+    ends: Offsets,
+}
+
+/// What one round has read from both clusters.
 struct RoundSnapshot {
-    /// The source.
+    /// The source's metadata, with its topics sorted by name.
     view: ClusterView,
     /// The topics of the link that are still mirrors.
     topics: Vec<MirroredTopic>,
@@ -95,7 +106,7 @@ struct RoundSnapshot {
 }
 
 impl RoundSnapshot {
-    /// The source of a mirror, unless it was deleted.
+    /// The topic at the source that a mirror copies. `None` if it was deleted or created again.
     fn source_topic(&self, topic: &MirroredTopic) -> Option<&Topic> {
         let place = self
             .view
@@ -105,11 +116,13 @@ impl RoundSnapshot {
         found.filter(|one| one.id == topic.source.topic_id)
     }
 
+    /// All partitions that the source has of these topics. The mirrors may still have fewer.
     fn partitions(&self, topics: &[MirroredTopic]) -> Vec<TopicPartition> {
         let sources = topics.iter().filter_map(|topic| self.source_topic(topic));
         sources.flat_map(partitions_of).collect()
     }
 
+    /// Whether each local high watermark is at or beyond its offset in `ends`.
     fn has_reached(&self, ends: &Offsets) -> bool {
         ends.iter()
             .all(|(partition, end)| self.local_ends.get(partition) >= Some(end))
@@ -117,27 +130,24 @@ impl RoundSnapshot {
 }
 
 fn lag_notes(source_gaps: &[Gap], local_gaps: &[Gap]) -> Vec<String> {
-    let source_gaps = source_gaps
+    let at_source = source_gaps
         .iter()
         .map(|gap| format!("the lag leaves out, at the source, {gap}"));
-    source_gaps
-        .chain(
-            local_gaps
-                .iter()
-                .map(|gap| format!("the lag leaves out {gap}")),
-        )
-        .collect()
+    let here = local_gaps
+        .iter()
+        .map(|gap| format!("the lag leaves out {gap}"));
+    at_source.chain(here).collect()
 }
 
-/// The follower's thread. It runs on every node, and mostly waits.
+/// The follower's thread. Every node has one, but only the leader of the status topic runs rounds.
 pub(crate) fn run(link: &Arc<ActiveLink>) {
     let mut local = LocalClient::new(&link.entry);
     let mut follower = None::<LinkFollower>;
     while !link.is_shut_down() {
         let outcome = match local.client().and_then(status::leads_status_topic) {
-            Ok(true) => match follower.take().map_or_else(|| LinkFollower::new(link), Ok) {
-                Ok(found) => follower.insert(found).run_round(),
-                Err(error) => Err(error),
+            Ok(true) => match &mut follower {
+                Some(follower) => follower.run_round(),
+                None => LinkFollower::new(link).and_then(|new| follower.insert(new).run_round()),
             },
             Ok(false) => {
                 follower = None;
@@ -167,7 +177,8 @@ impl LinkFollower {
             link: Arc::clone(link),
             local,
             source: SourceClient::new(link.settings.source.clone(), link),
-            // They stay while the source is down, because a failover reports them.
+            // The previous follower's notes stay until one round has reached the source, because a
+            // failover reports them.
             notes: status
                 .iter()
                 .map(|it| ("earlier", it.notes.clone()))
@@ -192,6 +203,7 @@ impl LinkFollower {
         })
     }
 
+    /// Replaces the notes of one kind.
     fn set_notes(&mut self, kind: &'static str, mut notes: Vec<String>) {
         if notes.len() > NOTES_MAX {
             let more = notes.split_off(NOTES_MAX).len();
@@ -200,16 +212,19 @@ impl LinkFollower {
         self.notes.insert(kind, notes);
     }
 
+    /// Follows the source once, advances the job and the cut, and stores the status.
     fn run_round(&mut self) -> Result<()> {
         let mirrors = latest_mirrors(self.local.client()?, false)?;
         let Ok(link) = find_link(&mirrors, &self.link.name) else {
             return Ok(());
         };
         let options = LinkOptions::from_link(link)?;
+        // The supervisor is about to replace this follower.
         if options.created_ms != self.link.created_ms || options.settings != self.link.settings {
             return Ok(());
         }
-        (self.status.created_ms, self.status.revision) = (options.created_ms, link.revision);
+        self.status.created_ms = options.created_ms;
+        self.status.revision = link.revision;
         self.status.checked_ms = now_ms();
         if options.ending.is_some() {
             let Some(job) = options.job.filter(|job| job.kind == JobKind::Verify) else {
@@ -236,7 +251,9 @@ impl LinkFollower {
         if let Some(job) = &options.job {
             self.advance_job(job, &snapshot);
         } else {
-            (self.promotion, self.verification) = (None, None);
+            self.promotion = None;
+            self.verification = None;
+            // The link no longer has the job, so only a finished job's result stays in the status.
             self.status
                 .job
                 .take_if(|job| job.state == JobState::Running);
@@ -244,22 +261,28 @@ impl LinkFollower {
         // The round may have created topics, or waited long for the source.
         let mirrors = latest_mirrors(self.local.client()?, false)?;
         let advanced = self.advance_cut(&mirrors);
-        let mut seen = BTreeSet::new();
-        self.status.notes = self
-            .notes
-            .values()
-            .flatten()
-            .filter(|note| seen.insert(*note))
-            .cloned()
-            .collect();
+        self.status.notes = self.distinct_notes();
         status::write(self.local.client()?, &self.link.name, &self.status)?;
-        options
-            .job
-            .map_or(Ok(()), |job| self.remove_finished_job(&job))?;
-        advanced.and_then(|()| self.raise_floors(&mirrors))
+        if let Some(job) = &options.job {
+            self.remove_finished_job(job)?;
+        }
+        advanced?;
+        self.raise_floors(&mirrors)
     }
 
-    /// Another cluster at the source's address counts as a source that is down.
+    /// The notes of all kinds, without repetitions.
+    fn distinct_notes(&self) -> Vec<String> {
+        let mut seen = BTreeSet::new();
+        let mut notes = Vec::new();
+        for note in self.notes.values().flatten() {
+            if seen.insert(note) {
+                notes.push(note.clone());
+            }
+        }
+        notes
+    }
+
+    /// Another cluster at the source's address fails this like a source that is down.
     fn fetch_source_metadata(&mut self, mirrors: &Mirrors) -> Result<ClusterView> {
         let pinned = self
             .status
@@ -274,6 +297,7 @@ impl LinkFollower {
         })
     }
 
+    /// Copies the reasons of stopped topics into the status, where they survive a switch.
     fn record_stop_reasons(&mut self, mirrors: &Mirrors) {
         for topic in topics_of_link(mirrors, &self.link.name) {
             if let Some(status) = self
@@ -287,18 +311,25 @@ impl LinkFollower {
         }
     }
 
-    /// Notes the outcome of a step that follows rights or settings.
+    /// Stores the notes of a step that copies configs or access rights. If the step has failed, its
+    /// error becomes the note, and blocks a promotion unless a cluster has refused for good.
     fn record_step_outcome(&mut self, kind: &'static str, outcome: Result<Vec<String>>) {
-        let notes = outcome.unwrap_or_else(|error| {
-            let note = format!("{kind} do not follow: {error}");
-            if !matches!(error, MirrorError::Client(cause) if !cause.may_pass()) {
-                self.promotion_blocker = Some(note.clone());
+        let notes = match outcome {
+            Ok(notes) => notes,
+            Err(error) => {
+                let note = format!("{kind} do not follow: {error}");
+                let is_permanent = matches!(error, MirrorError::Client(cause) if !cause.may_pass());
+                if !is_permanent {
+                    self.promotion_blocker = Some(note.clone());
+                }
+                vec![note]
             }
-            vec![note]
-        });
+        };
         self.set_notes(kind, notes);
     }
 
+    /// Copies topics, configs, access rights and group offsets, and takes a cut. A paused link only
+    /// measures its lag.
     fn follow_source(
         &mut self,
         mut view: ClusterView,
@@ -337,18 +368,19 @@ impl LinkFollower {
         {
             self.follow_configs_and_access(&snapshot);
         }
-        let visited = self.read_next_groups(&snapshot);
-        // After the visits, so that the cut names each group whose offsets a transaction has moved.
+        let reads = self.read_next_groups(&snapshot);
+        // The cut comes between reading and committing the offsets. So the cut names each group
+        // whose offsets a transaction had moved before they were read.
         self.take_cut(&snapshot);
-        let notes = visited
-            .and_then(|visited| self.apply_group_updates(&snapshot, visited))
+        let notes = reads
+            .and_then(|reads| self.apply_group_updates(&snapshot, reads))
             .unwrap_or_else(|error| vec![format!("the offsets of groups do not follow: {error}")]);
         self.set_notes("groups", notes);
         self.notes.remove("earlier");
         Ok(snapshot)
     }
 
-    /// Follows settings, tenants, ACLs and deletions.
+    /// Copies topic configs, tenants, ACLs and record deletions.
     fn follow_configs_and_access(&mut self, snapshot: &RoundSnapshot) {
         self.promotion_blocker = None;
         let outcome = self.follow_settings(snapshot);
@@ -364,12 +396,12 @@ impl LinkFollower {
         self.settings_compared = Some(Instant::now());
     }
 
-    /// Returns whether this cluster now has the ACLs that the link copies.
+    /// Copies tenants and ACLs. Returns whether this cluster now has all ACLs that the link copies.
     fn follow_tenants_and_acls(&mut self, view: &ClusterView) -> bool {
         if self.link.settings.tenants.is_empty() {
             self.note_uncopied_tenants();
         } else {
-            // No refusal lets a promotion go on without them.
+            // As a conflict, even a permanent refusal blocks a promotion.
             let outcome = self
                 .follow_tenants(view)
                 .map_err(|error| MirrorError::Conflict(error.to_string()));
@@ -384,13 +416,15 @@ impl LinkFollower {
         has_acls
     }
 
-    /// Reads the ends of both sides, the source first, and works out the lag.
+    /// Reads the high watermarks of both clusters into `snapshot`, the source's first. Then updates
+    /// the lag of each topic in the status.
     fn measure_lag(&mut self, snapshot: &mut RoundSnapshot) -> Result<()> {
         let partitions = snapshot.partitions(&snapshot.topics);
         let now_ms = now_ms();
         let (source_ends, source_gaps) = self.source.request(|client| {
             let ends = schemas::ends_with_schemas_last(client, &partitions);
-            identity::confirm_same_cluster(client, &snapshot.view).map(|()| ends)
+            identity::confirm_same_cluster(client, &snapshot.view)?;
+            Ok(ends)
         })?;
         let local = self.local.client()?;
         let names: Vec<&str> = snapshot
@@ -400,47 +434,14 @@ impl LinkFollower {
             .collect();
         local.metadata(Some(&names))?;
         let (local_ends, local_gaps) = available_high_watermarks(local, &partitions).partial();
-        (snapshot.source_ends, snapshot.local_ends) = (source_ends, local_ends);
+        snapshot.source_ends = source_ends;
+        snapshot.local_ends = local_ends;
         self.set_notes("lag", lag_notes(&source_gaps, &local_gaps));
         self.track_log_starts(snapshot)?;
-        let mut lag_targets = std::mem::take(&mut self.lag_targets);
+        let mut targets = std::mem::take(&mut self.lag_targets);
         for topic in &snapshot.topics {
-            let Some(source) = snapshot.source_topic(topic) else {
-                continue;
-            };
-            let status = self.status.topics.entry(topic.name.clone()).or_default();
-            let epochs = source.partitions.values().map(|one| one.leader_epoch.0);
-            status.source_epoch = epochs.max().unwrap_or(0);
-            let known = |partition: TopicPartition| {
-                Some((partition.clone(), *snapshot.source_ends.get(&partition)?))
-            };
-            let ends: Offsets = partitions_of(source).filter_map(known).inserted();
-            status
-                .source_ends
-                .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));
-            let lag = |(partition, end): (&TopicPartition, &Offset)| {
-                let own = if partition.index < topic.partition_count {
-                    snapshot.local_ends.get(partition)?.0
-                } else {
-                    0
-                };
-                Some((end.0 - own).max(0))
-            };
-            status.lag_records = ends.iter().filter_map(lag).sum();
-            if status.reached_ms == 0 {
-                (status.reached_ms, status.is_first_copy) = (now_ms, true);
-            }
-            let mut target = lag_targets.remove(&topic.name);
-            if let Some((at_ms, _)) = target.take_if(|(_, ends)| snapshot.has_reached(ends)) {
-                (status.reached_ms, status.is_first_copy) = (at_ms, false);
-            }
-            let is_whole =
-                ends.len() == source.partitions.len() && topic.state != MirrorState::Stopped;
-            if is_whole && snapshot.has_reached(&ends) {
-                (status.reached_ms, status.is_first_copy) = (now_ms, false);
-            } else if let Some(target) = target.or(is_whole.then_some((now_ms, ends))) {
-                self.lag_targets.insert(topic.name.clone(), target);
-            }
+            let target = targets.remove(&topic.name);
+            self.update_topic_lag(snapshot, topic, target, now_ms);
         }
         self.status
             .topics
@@ -448,13 +449,79 @@ impl LinkFollower {
         Ok(())
     }
 
+    /// Updates one topic's lag in records and in time. `target` comes from an earlier round.
+    ///
+    /// For example, with one partition:
+    ///
+    /// 1. At 10 s, the source ends at 500 and the mirror at 400. The target becomes 500 at 10 s.
+    /// 2. At 11 s, the ends are 600 and 480. The target stays.
+    /// 3. At 12 s, the ends are 700 and 590. The mirror has all that the source had at 10 s, so
+    ///    `reached_ms` becomes 10 s, and the next target is 700 at 12 s.
+    fn update_topic_lag(
+        &mut self,
+        snapshot: &RoundSnapshot,
+        topic: &MirroredTopic,
+        mut target: Option<SourceEnds>,
+        now_ms: i64,
+    ) {
+        let Some(source) = snapshot.source_topic(topic) else {
+            return;
+        };
+        let status = self.status.topics.entry(topic.name.clone()).or_default();
+        let epochs = source.partitions.values().map(|one| one.leader_epoch.0);
+        status.source_epoch = epochs.max().unwrap_or(0);
+        let with_source_end = |partition: TopicPartition| {
+            Some((partition.clone(), *snapshot.source_ends.get(&partition)?))
+        };
+        let ends: Offsets = partitions_of(source).filter_map(with_source_end).inserted();
+        status
+            .source_ends
+            .extend(ends.iter().map(|(partition, end)| (partition.index, end.0)));
+        let lag = |(partition, source_end): (&TopicPartition, &Offset)| {
+            let local_end = if partition.index < topic.partition_count {
+                snapshot.local_ends.get(partition)?.0
+            } else {
+                0
+            };
+            Some((source_end.0 - local_end).max(0))
+        };
+        status.lag_records = ends.iter().filter_map(lag).sum();
+        if status.reached_ms == 0 {
+            status.reached_ms = now_ms;
+            status.is_first_copy = true;
+        }
+        if let Some(reached) = target.take_if(|it| snapshot.has_reached(&it.ends)) {
+            status.reached_ms = reached.read_ms;
+            status.is_first_copy = false;
+        }
+        let is_measurable =
+            ends.len() == source.partitions.len() && topic.state != MirrorState::Stopped;
+        if is_measurable && snapshot.has_reached(&ends) {
+            status.reached_ms = now_ms;
+            status.is_first_copy = false;
+            return;
+        }
+        if is_measurable && target.is_none() {
+            target = Some(SourceEnds {
+                read_ms: now_ms,
+                ends,
+            });
+        }
+        if let Some(target) = target {
+            self.lag_targets.insert(topic.name.clone(), target);
+        }
+    }
+
     /// Takes the link's job one step further.
     fn advance_job(&mut self, job: &Job, snapshot: &Result<RoundSnapshot>) {
-        let known = self.status.job.take().filter(|known| known.id == job.id);
-        let mut status = known.unwrap_or_else(|| {
-            (self.promotion, self.verification) = (None, None);
-            JobStatus::started(job)
-        });
+        let mut status = match self.status.job.take() {
+            Some(status) if status.id == job.id => status,
+            _ => {
+                self.promotion = None;
+                self.verification = None;
+                JobStatus::started(job)
+            }
+        };
         if status.state == JobState::Running {
             match job.kind {
                 JobKind::Promote => self.advance_promotion(job, snapshot, &mut status),
@@ -465,7 +532,8 @@ impl LinkFollower {
         self.status.job = Some(status);
     }
 
-    /// Removes a job whose result is stored.
+    /// Removes a finished job from the link. The status with its result must be stored already. A
+    /// successful promotion of all topics also ends the link.
     fn remove_finished_job(&mut self, job: &Job) -> Result<()> {
         let Some(status) = self
             .status
@@ -483,8 +551,11 @@ impl LinkFollower {
         let ends_link = job.kind == JobKind::Promote && job.topics.is_none() && !has_mirrors;
         let ends_link = ends_link && status.state == JobState::Done;
         edit_link_options(client, &self.link.name, |options, _| {
-            if options.job.take_if(|own| own == job).is_some() && ends_link {
-                options.ending = Some(LinkEnding::Promoted);
+            if options.job.as_ref() == Some(job) {
+                options.job = None;
+                if ends_link {
+                    options.ending = Some(LinkEnding::Promoted);
+                }
             }
             Ok(())
         })

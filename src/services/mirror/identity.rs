@@ -1,7 +1,7 @@
-//! Keeps a link to the cluster that it began with.
+//! Ties a link to the id of the cluster that it first copied from.
 //!
-//! A cluster that starts empty at the same address has another id. To follow it would remove the
-//! ACLs and users of the standby, just when they are needed.
+//! A cluster that starts empty at the same address has another id. Following that cluster would
+//! remove the ACLs and users of the standby, just when they are needed.
 
 use streambus_client::blocking::Client;
 use streambus_client::mirror::MirroredTopic;
@@ -9,7 +9,8 @@ use streambus_client::router::ClusterView;
 
 use crate::error::{MirrorError, Result};
 
-/// Fails unless the view is of the source of a link's mirrors. Without any, `pinned` counts.
+/// Fails unless `view` comes from the cluster that the mirrors among `topics` were copied from.
+/// Without mirrors, the cluster must have `expected_id`, if that is given.
 pub(crate) fn check_cluster_id<'a>(
     view: &ClusterView,
     topics: impl IntoIterator<Item = &'a MirroredTopic>,
@@ -31,8 +32,8 @@ pub(crate) fn check_cluster_id<'a>(
     }
 }
 
-/// Fails if another cluster answers than in this view. A client connects again without a word, so
-/// call this after reading what leads to a deletion here.
+/// Fails if the cluster that answers now is not the one of `view`. A client reconnects silently, so
+/// call this after each read from the source that can lead to a deletion here.
 pub(crate) fn confirm_same_cluster(source: &mut Client, view: &ClusterView) -> Result<()> {
     check_cluster_id(&source.metadata(Some(&[]))?, [], view.cluster_id.as_deref())
 }

@@ -1,17 +1,28 @@
 //! Copies topics from another cluster, at the same offsets.
 //!
-//! A **link** in the metadata names a source. On each node, the service pulls raw batches for the
-//! partitions that the node leads, and hands them to the broker in process. One node also follows
-//! the source's topics, settings, groups and ACLs, and writes the link's status to `_mirrors`.
+//! A **link** in the metadata names a source cluster. On each node, the service fetches raw batches
+//! for the partitions that the node leads, and hands them to the broker in process. One node also
+//! **follows** the link: it copies the source's topics, configs, group offsets and ACLs, and writes
+//! the link's status to the topic `_mirrors`.
 //!
-//! Only the service gets a link's secret. So `promote` and `verify` are jobs: a command adds one to
-//! the link, and reads its result from the status.
+//! Only the service can read a link's credentials. So `promote` and `verify` are **jobs**: a
+//! command adds the job to the link, the service runs it, and the status gets the result.
+//!
+//! Words of this crate:
+//!
+//! * **Local** and **here** mean the cluster that gets the copies. A **mirror** is a copied topic.
+//! * A **switch** makes a mirror writable. A **promotion** is a planned switch that waits for all
+//!   records. A **failover** is a switch without the source.
+//! * A **fork** is the offset at which a partition switched.
+//! * A **failback** truncates the old source at the forks, and makes it a mirror of the new one.
+//! * A **cut** is a set of end offsets that no transaction crosses. A failover **rewinds** to one.
+//! * A **note** is a sentence for the operator about something that a link does not copy.
 //!
 //! | To find out | Look in |
 //! |---|---|
 //! | which threads run | `service`, `link` |
 //! | how records are copied | `pull`, and `streambus_rules::mirror_pull` |
-//! | what else follows, and how a promotion works | `follow` |
+//! | how all else is copied, and how a promotion works | `follow` |
 //! | what is stored | `options`, `settings`, `secret`, `status` |
 //! | what a command or a route does | `operations`, `report`, `failover`, `failback`, `compare` |
 //! | which cluster a link accepts as its source | `identity` |
@@ -57,8 +68,8 @@ pub use failover::{
     AbortedTransaction, Failover, PartitionSwitch, SwitchReport, VoidQueries, promotion,
 };
 pub use operations::{
-    JobRequest, LinkPreview, LinkSpec, begin_job, check_new, check_source, delete, job_status,
-    pause, preview, put, resume, settings_of, unfreeze,
+    JobProgress, JobRequest, LinkPreview, LinkSpec, begin_job, check_new, check_source, delete,
+    job_status, pause, preview, put, resume, settings_of, unfreeze,
 };
 pub use options::JobKind;
 pub use origin::schema_origin;

@@ -25,13 +25,13 @@ use crate::secret::LinkSecret;
 use crate::settings::{LinkSelection, LinkSettings};
 use crate::source::client_config;
 
-/// A failure that repeats for this long is reported. An election takes less.
+/// Failures are reported once they have gone on for this long. A leader election takes less.
 const FAILURE_REPORTED_AFTER: Duration = Duration::from_secs(3);
-/// A failure that does not repeat within this time is over.
+/// Two failures that are further apart than this belong to different streaks.
 const FAILURE_GAP_MAX: Duration = Duration::from_secs(8);
 
-/// Starts a thread that nobody waits for. It may be stuck in a request to a silent source. After a
-/// panic on it, all links of this node start again.
+/// Starts a thread that is never joined, because it may be stuck in a request to a silent source.
+/// After a panic on the thread, all links of this node restart.
 pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<Thread> {
     let service = Service::current().expect("only the service's threads start others");
     let started = service.spawn(name, work);
@@ -39,7 +39,7 @@ pub(crate) fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> Result<
     Ok(started.thread().clone())
 }
 
-/// A client of this node, with the rights of a service. It connects when it is needed.
+/// An in-process client of this node, with the rights of a service. Connects at its first use.
 pub(crate) struct LocalClient {
     entry: Arc<dyn Entry>,
     client: Option<Client>,
@@ -64,20 +64,29 @@ impl LocalClient {
     }
 }
 
-/// A link with fixed settings. Other settings or another secret make another one.
+/// Failures that have followed each other within [`FAILURE_GAP_MAX`].
+struct FailureStreak {
+    first: Instant,
+    last: Instant,
+    last_message: String,
+}
+
+/// A running link. Its settings and its secret are fixed: after a change of either, the supervisor
+/// replaces the whole value.
 pub(crate) struct ActiveLink {
     pub(crate) name: String,
     pub(crate) settings: LinkSettings,
     pub(crate) selection: LinkSelection,
     pub(crate) security: Security,
     pub(crate) created_ms: i64,
-    /// Each of its topics followed the source at this time or later.
+    /// Each topic of the link was still being copied at this time. The value is 0 if the link has
+    /// inherited topics from a deleted link, because their pause has an unknown length.
     pub(crate) followed_ms: i64,
-    /// Whether it has switched, and runs only for a comparison.
+    /// Whether the link was promoted or failed over, and runs only for a `verify` job.
     has_ended: bool,
     pub(crate) entry: Arc<dyn Entry>,
     pub(crate) metrics: MirrorMetrics,
-    /// The partitions that this node leads, by their topic's id here.
+    /// The partitions that this node leads, by local topic id and partition index.
     pub(crate) slots: Mutex<BTreeMap<(TopicId, i32), Arc<Slot>>>,
     /// The thread that gives partitions to fetchers.
     pub(crate) dispatcher: OnceLock<Thread>,
@@ -87,17 +96,17 @@ pub(crate) struct ActiveLink {
     topics: Mutex<Arc<Vec<MirroredTopic>>>,
     is_paused: AtomicBool,
     is_shut_down: AtomicBool,
-    /// The time of the cut to which a failover would go back, if this node follows the link.
+    /// The time of the cut that a failover would rewind to. Only the link's follower sets it.
     rewind_time_ms: Mutex<Option<i64>>,
-    /// When the failures began, and the last of them.
-    failures: Mutex<Option<(Instant, Instant, String)>>,
+    failures: Mutex<Option<FailureStreak>>,
 }
 
 impl ActiveLink {
     pub(crate) fn new(
         link: &MirrorLink,
         options: &LinkOptions,
-        (entry, metrics): (&Arc<dyn Entry>, MirrorMetrics),
+        entry: &Arc<dyn Entry>,
+        metrics: MirrorMetrics,
     ) -> Result<ActiveLink> {
         let secret = link.secret.as_ref().map(|secret| secret.0.clone());
         let security = match secret.as_deref().filter(|bytes| !bytes.is_empty()) {
@@ -138,16 +147,17 @@ impl ActiveLink {
         })
     }
 
-    /// Whether it still stands for this link.
+    /// Whether the threads can go on with this version of the link, without a restart.
     pub(crate) fn is_up_to_date(&self, link: &MirrorLink, options: &LinkOptions) -> bool {
         let secret = link.secret.as_ref().map(|secret| &secret.0);
-        (&self.settings, self.created_ms) == (&options.settings, options.created_ms)
+        self.settings == options.settings
+            && self.created_ms == options.created_ms
             && self.secret.as_ref() == secret
             && options.ending.is_some() == self.has_ended
             && (!self.has_ended || options.job.is_some())
     }
 
-    /// Takes a change of the metadata. Any change may have moved a leader.
+    /// Applies a change of the metadata. Wakes the dispatcher, because a leader may have moved.
     pub(crate) fn update(&self, is_paused: bool, topics: Vec<MirroredTopic>) {
         self.is_paused.store(is_paused, Ordering::Relaxed);
         *lock(&self.topics) = Arc::new(topics);
@@ -158,7 +168,7 @@ impl ActiveLink {
         Arc::clone(&lock(&self.topics))
     }
 
-    /// Whether it has topics of a deleted link.
+    /// Whether the link has taken over the topics of a deleted link of the same name.
     pub(crate) fn inherits_topics(&self) -> bool {
         self.followed_ms < self.created_ms
     }
@@ -171,48 +181,54 @@ impl ActiveLink {
         self.is_shut_down.load(Ordering::Relaxed)
     }
 
-    /// Tells its threads to end.
+    /// Asks the link's threads to end, without waiting for them.
     pub(crate) fn shut_down(&self) {
         self.is_shut_down.store(true, Ordering::Relaxed);
         self.metrics.set(0, 0, 0);
         self.wake_dispatcher();
     }
 
-    /// Tells the dispatcher that a partition needs it.
+    /// Makes the dispatcher run its next round early.
     pub(crate) fn wake_dispatcher(&self) {
         if let Some(thread) = self.dispatcher.get() {
             thread.unpark();
         }
     }
 
-    /// Records a failure that another attempt may not have. It is logged once if it goes on.
+    /// Records a failure that a retry may overcome. Logs one warning for each streak that lasts for
+    /// [`FAILURE_REPORTED_AFTER`].
     pub(crate) fn record_failure(&self, error: &MirrorError) {
         let now = Instant::now();
         let mut failures = lock(&self.failures);
-        let going_on = failures
-            .take()
-            .filter(|(_, last, _)| now - *last < FAILURE_GAP_MAX);
-        let (first, last) = going_on.map_or((now, now), |(first, last, _)| (first, last));
-        if last - first < FAILURE_REPORTED_AFTER
-            && now - first >= FAILURE_REPORTED_AFTER
-            && !self.is_shut_down()
-        {
+        let (first, previous) = match &*failures {
+            Some(streak) if now - streak.last < FAILURE_GAP_MAX => (streak.first, streak.last),
+            _ => (now, now),
+        };
+        let was_reported = previous - first >= FAILURE_REPORTED_AFTER;
+        if !was_reported && now - first >= FAILURE_REPORTED_AFTER && !self.is_shut_down() {
             tracing::warn!(link = self.name, %error, "a mirror does not advance");
         }
-        *failures = Some((first, now, error.to_string()));
+        *failures = Some(FailureStreak {
+            first,
+            last: now,
+            last_message: error.to_string(),
+        });
     }
 
-    /// The failure that keeps repeating, if there is one.
+    /// The message of the last failure, if failures have lasted for a while and still go on.
     pub(crate) fn persistent_failure(&self) -> Option<String> {
-        let (first, last, message) = lock(&self.failures).clone()?;
-        (last - first >= FAILURE_REPORTED_AFTER && last.elapsed() < FAILURE_REPORTED_AFTER)
-            .then_some(message)
+        let failures = lock(&self.failures);
+        let streak = failures.as_ref()?;
+        let has_lasted = streak.last - streak.first >= FAILURE_REPORTED_AFTER;
+        let goes_on = streak.last.elapsed() < FAILURE_REPORTED_AFTER;
+        (has_lasted && goes_on).then(|| streak.last_message.clone())
     }
 
     pub(crate) fn set_rewind_time_ms(&self, at_ms: Option<i64>) {
         *lock(&self.rewind_time_ms) = at_ms;
     }
 
+    /// Publishes the lag of the partitions that this node leads, and the count of stopped topics.
     pub(crate) fn update_metrics(&self) {
         let now_ms = now_ms();
         let mut records = 0;

@@ -1,5 +1,5 @@
-//! Changes of links, for the commands and the REST API. Nothing here prints, and each may be run
-//! again after a crash.
+//! The operations on links, for the commands and the REST API. Nothing here prints, and each
+//! operation may be run again after a crash.
 
 use std::time::Duration;
 
@@ -22,20 +22,20 @@ use crate::settings::{LinkSettings, check_name, tenant_of};
 use crate::status::JobStatus;
 use crate::{identity, status};
 
-/// The most that the broker stores.
+/// The largest secret that the broker stores.
 const SECRET_BYTES_MAX: usize = 64 << 10;
 
-/// What a link is to be.
+/// The desired state of a link.
 pub struct LinkSpec {
-    /// What it copies.
+    /// What the link copies.
     pub settings: LinkSettings,
-    /// `None` keeps what the link has.
+    /// `None` keeps the link's TLS settings and credentials.
     pub security: Option<SourceSecurity>,
-    /// `None` keeps the link as it is.
+    /// `None` leaves the link paused or running, as it is.
     pub is_paused: Option<bool>,
 }
 
-/// Creates a link, or replaces its settings. It does not revive one that has ended.
+/// Creates a link, or replaces its settings. A link that has ended does not start again.
 ///
 /// # Errors
 /// If the input is wrong, or the cluster refuses.
@@ -101,7 +101,7 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
         {
             return Ok(());
         }
-        after.put(client, (name, link), secret.as_deref())
+        after.put(client, name, link, secret.as_deref())
     })?;
     match spec.is_paused.filter(|_| !dry_run) {
         Some(is_paused) => set_paused(client, name, is_paused),
@@ -109,6 +109,7 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
     }
 }
 
+/// The secret as the metadata stores it. It is empty if there is neither TLS nor a login.
 fn encode_secret(settings: &LinkSettings, security: &SourceSecurity) -> Result<Vec<u8>> {
     security.client_security()?;
     if security.summary().is_none() {
@@ -127,10 +128,11 @@ fn encode_secret(settings: &LinkSettings, security: &SourceSecurity) -> Result<V
     Ok(bytes)
 }
 
-/// Changes the topics of a link that are in one of these states. Returns their names.
+/// Applies `change` to the link's topics that are in `state`. Returns their names.
 fn alter_topics(
     client: &mut Client,
-    (name, states): (&str, &[MirrorState]),
+    name: &str,
+    state: MirrorState,
     change: &MirrorChange,
     dry_run: bool,
 ) -> Result<Vec<String>> {
@@ -139,7 +141,7 @@ fn alter_topics(
     let mut changed = Vec::new();
     for topic in topics_of_link(&mirrors, name)
         .into_iter()
-        .filter(|it| states.contains(&it.state))
+        .filter(|it| it.state == state)
     {
         client.alter_mirror(&topic.name, change, dry_run)?;
         changed.push(topic.name.clone());
@@ -158,7 +160,7 @@ fn set_paused(client: &mut Client, name: &str, is_paused: bool) -> Result<()> {
         (MirrorState::Paused, MirrorChange::Resume)
     };
     if !has_ended {
-        alter_topics(client, (name, &[from]), &change, false)?;
+        alter_topics(client, name, from, &change, false)?;
     }
     Ok(())
 }
@@ -186,7 +188,7 @@ pub fn pause(client: &mut Client, name: &str, dry_run: bool) -> Result<()> {
     set_paused(client, name, true)
 }
 
-/// Resumes a link, and lets its stopped topics try again. Returns the names of those.
+/// Resumes a link, and lets its stopped topics try again. Returns the names of those topics.
 ///
 /// # Errors
 /// If there is no such link, or it has ended.
@@ -197,7 +199,8 @@ pub fn resume(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<Stri
     }
     alter_topics(
         client,
-        (name, &[MirrorState::Stopped]),
+        name,
+        MirrorState::Stopped,
         &MirrorChange::Resume,
         dry_run,
     )
@@ -230,7 +233,7 @@ pub fn delete(client: &mut Client, name: &str, dry_run: bool) -> Result<Vec<Stri
     Ok(left.map(|topic| topic.name.clone()).collect())
 }
 
-/// The topics of a link that a pattern names. A pattern that names none is a mistake.
+/// The link's topics that match the pattern `topics`. Fails if a given pattern matches none.
 pub(crate) fn matching_topics<'m>(
     mirrors: &'m Mirrors,
     name: &str,
@@ -256,12 +259,12 @@ pub struct JobRequest<'r> {
     pub kind: JobKind,
     /// A pattern, or `None` for the whole link.
     pub topics: Option<&'r str>,
-    /// How long a promotion waits for the source to come to rest.
+    /// How long a promotion waits for the source's producers to stop.
     pub timeout: Duration,
 }
 
-/// Asks the cluster for a job, and returns its number. If the same job runs, that is its number.
-/// Returns `None` for a promotion that is complete already.
+/// Adds a job to a link, and returns the job's id. If an equal job runs, returns the id of that
+/// job. Returns `None` for a promotion that is complete already.
 ///
 /// # Errors
 /// If the state of the link forbids the job.
@@ -296,7 +299,7 @@ pub fn begin_job(
             Some(job) if (job.kind, &job.topics) == (request.kind, &topics) => {
                 return Ok(Some(job.id));
             }
-            // A comparison changes nothing, so another job may take its place.
+            // Only a promotion blocks. A comparison changes nothing, so the new job replaces it.
             Some(job) if job.kind == JobKind::Promote => {
                 return Err(MirrorError::Conflict(format!(
                     "link {name} is being promoted; wait for that"
@@ -369,17 +372,17 @@ pub fn check_new(client: &mut Client, name: &str, settings: &LinkSettings) -> Re
 
 /// What a new link would copy.
 pub struct LinkPreview {
-    /// The topics that it would create.
+    /// The topics that the link would create.
     pub topics: Vec<String>,
-    /// Why it leaves others out.
+    /// Why the link would leave other topics out.
     pub notes: Vec<String>,
-    /// Why the copies would be open to everybody.
+    /// A warning if the copies would be open to everybody.
     pub exposure: Option<String>,
-    /// What the move takes, if that was asked for.
+    /// What a migration from the source takes, if that was asked for.
     pub assessment: Option<Assessment>,
 }
 
-/// Asks the source what a link would copy.
+/// Asks the source what a link would copy. With `assesses`, also assesses a migration.
 ///
 /// # Errors
 /// If a cluster does not answer, or refuses.
@@ -396,20 +399,20 @@ pub fn preview(
     let mut source = crate::source::connect(settings, &security.client_security()?)?;
     let view = source.metadata(None)?;
     identity::check_cluster_id(&view, topics_of_link(&mirrors, name), None)?;
-    let found = plan_new_topics((client, &mirrors), (&mut source, &view), (name, &selection))?;
+    let found = plan_new_topics(client, &mirrors, &mut source, &view, name, &selection)?;
     let cluster = view.cluster_id.as_deref();
-    check_subjects(client, (&mut source, cluster), settings, &found.new)?;
+    check_subjects(client, &mut source, cluster, settings, &found.new)?;
     let hidden = Vec::from_iter(hidden_schemas_note(&mut source, &view, settings)?);
     Ok(LinkPreview {
         exposure: exposure_warning(client, &mut source, settings, &found.new)?,
-        assessment: assesses.then(|| assess((client, &mut source), settings, &found.new)),
+        assessment: assesses.then(|| assess(client, &mut source, settings, &found.new)),
         topics: found.new.iter().map(|it| it.name.to_string()).collect(),
         notes: [found.notes, hidden, settings.unlisted_topic_notes(&view)].concat(),
     })
 }
 
-/// Tries the source of a link, if `spec` gives a new address or a secret. A change of other
-/// settings must also work while the source is down.
+/// Connects to the source of a link, if `spec` has a new address or a secret. Other changes are not
+/// checked against the source, because they must also work while it is down.
 ///
 /// # Errors
 /// If [`put`] would fail, or the source does not answer, refuses the login, or is this cluster.
@@ -427,27 +430,33 @@ pub fn check_source(client: &mut Client, name: &str, spec: &LinkSpec) -> Result<
     preview(client, name, &spec.settings, &security, false).map(drop)
 }
 
-/// The status of a job, whether the link still has the job, and when the cluster last looked.
+/// What the cluster knows about one job.
+pub struct JobProgress {
+    /// `None` until the service has begun the job, and again once it has begun another job.
+    pub status: Option<JobStatus>,
+    /// Whether the link still has the job.
+    pub is_open: bool,
+    /// When the service began its last stored round for the link, in milliseconds since 1970.
+    pub checked_ms: i64,
+}
+
+/// The progress of the job with this id.
 ///
 /// # Errors
 /// If there is no such link.
-pub fn job_status(
-    client: &mut Client,
-    name: &str,
-    id: i64,
-) -> Result<(Option<JobStatus>, bool, i64)> {
+pub fn job_status(client: &mut Client, name: &str, id: i64) -> Result<JobProgress> {
     let options = LinkOptions::from_link(find_link(&latest_mirrors(client, false)?, name)?)?;
     let status = status::read_link_status(client, name, options.created_ms)?.unwrap_or_default();
     let is_open = options.job.is_some_and(|job| job.id == id);
-    Ok((
-        status.job.filter(|job| job.id == id),
+    Ok(JobProgress {
+        status: status.job.filter(|job| job.id == id),
         is_open,
-        status.checked_ms,
-    ))
+        checked_ms: status.checked_ms,
+    })
 }
 
 /// Makes the matching topics writable that a promotion or a failback has made read-only. Calls
-/// `each` after each one, so that a failure does not hide the earlier ones.
+/// `each` after each topic, so that a failure does not hide the topics that were changed before.
 ///
 /// # Errors
 /// If the pattern is wrong, or the cluster refuses.

@@ -1,4 +1,4 @@
-//! A link as the metadata holds it: a map of texts that the broker does not read.
+//! A link as the metadata stores it: a map of strings that the broker does not interpret.
 
 use std::collections::BTreeMap;
 
@@ -11,29 +11,30 @@ use utoipa::ToSchema;
 use crate::error::{MirrorError, Result};
 use crate::settings::{LinkSettings, check_name};
 
-/// The key of the options. Other keys are left as they are, for later releases.
+/// The key of the JSON with the options. Unknown keys are kept, for later releases.
 const KEY: &str = "link";
-/// Release 0.2 would drop these from the options when it edits a link, so each has its own key.
+/// Release 0.2 drops unknown JSON fields when it edits a link, so each later option has its own
+/// key.
 const TENANTS_KEY: &str = "tenants";
 const DELETIONS_KEY: &str = "deletions";
 const ALL_ACLS_KEY: &str = "all_acls";
 const INHERITS_KEY: &str = "inherits";
-/// How often a change is decided again, because somebody else changed the link first.
+/// The most attempts at a change that loses the race against another change of the same link.
 const ATTEMPTS_MAX: usize = 20;
 
-/// What was asked of a link.
+/// What users have asked of a link. [`crate::status::LinkStatus`] has what the service observed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct LinkOptions {
     pub(crate) settings: LinkSettings,
-    /// What may be shown of the secret.
+    /// A description of the secret that is safe to show.
     pub(crate) security: Option<String>,
-    /// Tells the link from an earlier one of the same name.
+    /// Distinguishes the link from an earlier link of the same name.
     pub(crate) created_ms: i64,
     pub(crate) is_paused: bool,
     /// Once set, the link copies nothing, and all its topics are to be switched.
     pub(crate) ending: Option<LinkEnding>,
     pub(crate) job: Option<Job>,
-    /// Whether it has topics of a deleted link, which stopped following before `created_ms`.
+    /// Whether the link has topics of a deleted link. Those stopped copying before `created_ms`.
     #[serde(skip)]
     pub(crate) inherits_topics: bool,
 }
@@ -46,7 +47,7 @@ pub(crate) enum LinkEnding {
     FailedOver,
 }
 
-/// Work that needs the source. The cluster does it, because only the cluster has the secret.
+/// Work that needs the source. The service does it, because only the service can read the secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Job {
     /// The revision of the link before the job was added.
@@ -54,7 +55,7 @@ pub(crate) struct Job {
     pub(crate) kind: JobKind,
     /// `None` for the whole link.
     pub(crate) topics: Option<String>,
-    /// How long a promotion waits for the source to come to rest.
+    /// How long a promotion waits for the source's producers to stop.
     pub(crate) timeout_ms: u64,
 }
 
@@ -69,7 +70,7 @@ pub enum JobKind {
 }
 
 impl JobKind {
-    /// Its name in messages.
+    /// The name of the kind in messages.
     pub fn as_str(self) -> &'static str {
         match self {
             JobKind::Promote => "promote",
@@ -99,32 +100,32 @@ impl LinkOptions {
     fn encode_into(&self, entries: &mut BTreeMap<String, String>) {
         let mut stripped = self.clone();
         let flag = |is_on: bool| is_on.then(|| "true".to_owned());
+        let tenants = Some(self.settings.tenants.clone()).filter(|it| !it.is_empty());
         for (key, value) in [
-            (
-                TENANTS_KEY,
-                Some(std::mem::take(&mut stripped.settings.tenants)).filter(|it| !it.is_empty()),
-            ),
-            (
-                DELETIONS_KEY,
-                flag(std::mem::take(&mut stripped.settings.deletions)),
-            ),
-            (
-                ALL_ACLS_KEY,
-                flag(std::mem::take(&mut stripped.settings.all_acls)),
-            ),
+            (TENANTS_KEY, tenants),
+            (DELETIONS_KEY, flag(self.settings.deletions)),
+            (ALL_ACLS_KEY, flag(self.settings.all_acls)),
             (INHERITS_KEY, flag(self.inherits_topics)),
         ] {
-            entries.remove(key);
-            entries.extend(value.map(|value| (key.to_owned(), value)));
+            match value {
+                Some(value) => entries.insert(key.to_owned(), value),
+                None => entries.remove(key),
+            };
         }
+        // The JSON omits these fields when they have their defaults.
+        stripped.settings.tenants.clear();
+        stripped.settings.deletions = false;
+        stripped.settings.all_acls = false;
         entries.insert(KEY.to_owned(), serde_json::json!(stripped).to_string());
     }
 
-    /// Writes the link, if it is still `before`.
+    /// Stores these options. Fails with `INVALID_UPDATE_VERSION` if the link has changed since
+    /// `before` was read. `before` is `None` for a new link.
     pub(crate) fn put(
         &self,
         client: &mut Client,
-        (name, before): (&str, Option<&MirrorLink>),
+        name: &str,
+        before: Option<&MirrorLink>,
         secret: Option<&[u8]>,
     ) -> Result<()> {
         let mut entries = before.map_or_else(BTreeMap::new, |link| link.options.clone());
@@ -134,7 +135,7 @@ impl LinkOptions {
     }
 }
 
-/// The links and their topics, with every change so far.
+/// The links and their topics, after the node has caught up with the controller.
 pub(crate) fn latest_mirrors(client: &mut Client, with_forks: bool) -> Result<Mirrors> {
     let query = MirrorQuery {
         with_forks,
@@ -154,7 +155,7 @@ pub(crate) fn find_link<'m>(mirrors: &'m Mirrors, name: &str) -> Result<&'m Mirr
     })
 }
 
-/// The topics that came through a link, also those that have switched.
+/// The topics that came through a link, sorted by name. Includes those that have switched.
 pub(crate) fn topics_of_link<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m MirroredTopic> {
     let mut topics: Vec<_> = mirrors.topics.iter().collect();
     topics.retain(|topic| topic.source.link == name);
@@ -162,7 +163,7 @@ pub(crate) fn topics_of_link<'m>(mirrors: &'m Mirrors, name: &str) -> Vec<&'m Mi
     topics
 }
 
-/// Repeats a change that reads and writes a link, until nobody else came in between.
+/// Repeats a read-modify-write of a link while another change gets in between.
 pub(crate) fn retry_on_conflict<T>(mut attempt: impl FnMut() -> Result<T>) -> Result<T> {
     for _ in 1..ATTEMPTS_MAX {
         match attempt() {
@@ -186,7 +187,7 @@ pub(crate) fn edit_link_options<T>(
         let mut after = before.clone();
         let outcome = change(&mut after, link.revision)?;
         if after != before {
-            after.put(client, (name, Some(link)), None)?;
+            after.put(client, name, Some(link), None)?;
         }
         Ok(outcome)
     })
@@ -207,11 +208,9 @@ mod tests {
         assert_eq!(serde_json::to_string(&options).unwrap(), golden);
         let mut later = options.clone();
         let mut entries = BTreeMap::new();
-        (
-            later.settings.tenants,
-            later.settings.deletions,
-            later.inherits_topics,
-        ) = ("a".to_owned(), true, true);
+        later.settings.tenants = "a".to_owned();
+        later.settings.deletions = true;
+        later.inherits_topics = true;
         later.encode_into(&mut entries);
         assert_eq!(
             entries.remove(KEY),

@@ -18,12 +18,12 @@ use crate::status::{LinkStatus, STATUS_TOPIC};
 
 struct MirrorSchemaOrigin {
     transport: InProcess,
-    /// Kept between questions, because the registry asks at each change.
+    /// The client is kept between calls, because the registry calls at each change of its schemas.
     idle: Mutex<Option<AsyncClient>>,
 }
 
-/// For the service of this name, on whose thread the answers are found. The node need not serve
-/// yet.
+/// The [`SchemaOrigin`] for the service of this name. Its futures run on that service's thread. The
+/// node need not serve requests yet.
 pub fn schema_origin(entry: Arc<dyn Entry>, service: &'static str) -> Arc<dyn SchemaOrigin> {
     Arc::new(MirrorSchemaOrigin {
         transport: InProcess::new(entry, Caller::service(service, None)),
@@ -65,7 +65,7 @@ impl SchemaOrigin for MirrorSchemaOrigin {
     }
 }
 
-/// As the node knows them, so that no answer needs a controller.
+/// The links and these topics as the node knows them, so that no answer needs a controller.
 async fn local_mirrors(
     client: &mut AsyncClient,
     topics: Option<&[&str]>,
@@ -86,13 +86,14 @@ fn options_of(mirrors: &Mirrors, topic: &MirroredTopic) -> Option<LinkOptions> {
     LinkOptions::from_link(find_link(mirrors, &topic.source.link).ok()?).ok()
 }
 
-/// The status of a topic's link. It is empty if it cannot be read, and so proves nothing.
+/// The status of a topic's link. An unreadable status counts as empty, and so as not caught up.
 async fn status_of(client: &mut AsyncClient, topic: &MirroredTopic) -> LinkStatus {
     let found = Box::pin(client.lookup_key(STATUS_TOPIC, &[0], topic.source.link.as_bytes())).await;
     let value = found.ok().flatten().and_then(|record| record.value);
     serde_json::from_slice(&value.unwrap_or_default()).unwrap_or_default()
 }
 
+/// See [`SchemaOrigin::copies`]. `name` is the registry's schemas topic.
 async fn foreign_copies(
     client: &mut AsyncClient,
     name: &str,
@@ -114,7 +115,7 @@ async fn foreign_copies(
         let coming = own.state.is_mirror().then_some(Offset(i64::MAX));
         copies.fork = coming.or(own.forks.first().map(|fork| fork.offset));
     }
-    // Whoever turns a link's schemas off keeps this registry as it is, until the topics switch.
+    // A link with its schemas turned off leaves the local registry alone, until its topics switch.
     for link in links
         .iter()
         .filter(|it| LinkOptions::from_link(it).is_ok_and(|it| !it.settings.schemas))
@@ -130,6 +131,10 @@ async fn foreign_copies(
     Ok(copies)
 }
 
+/// See [`SchemaOrigin::delay`]. A record's schema may still arrive until both of these hold:
+///
+/// 1. The link has read the source's ends after the source got the record.
+/// 2. The mirror of the schemas topic has caught up since that read.
 async fn schema_delay_reason(
     client: &mut AsyncClient,
     partition: &TopicPartition,
@@ -144,11 +149,13 @@ async fn schema_delay_reason(
     let schemas =
         named(&name).filter(|it| it.state.is_mirror() && it.source.cluster == topic.source.cluster);
     let link = &schemas.unwrap_or(topic).source.link;
+    // A restore loads topics as mirrors too, under a link name such as `restore:ID`.
     if schemas.is_some() && link.contains(':') {
         let why = format!("the restore of {SCHEMAS_TOPIC} has not ended; let it finish");
         return Ok(Some(why));
     }
-    // A link creates the topic a moment after the source's first schema.
+    // The mirror of the schemas topic may not exist yet: a link creates it a moment after the
+    // source's first schema.
     let copies_schemas = |options: LinkOptions| {
         let selection = options.settings.selection();
         schemas.is_some() || selection.is_ok_and(|it| it.has_topic(&name))
@@ -156,32 +163,32 @@ async fn schema_delay_reason(
     if !options_of(&mirrors, schemas.unwrap_or(topic)).is_some_and(copies_schemas) {
         return Ok(None);
     }
-    let mut seen = None;
+    let mut topic_link_status = None;
     if topic.state.is_mirror() && options_of(&mirrors, topic).is_some() {
-        seen = Some(status_of(client, topic).await);
+        topic_link_status = Some(status_of(client, topic).await);
     }
-    let mut is_whole = seen
+    let mut has_all_schemas = topic_link_status
         .as_ref()
         .is_none_or(|it| has_seen(it, partition, offset));
-    if let Some(schemas) = schemas.filter(|_| is_whole) {
+    if let Some(schemas) = schemas.filter(|_| has_all_schemas) {
         let status = status_of(client, schemas).await;
-        let since_ms = last_seen_ms(seen.as_ref().unwrap_or(&status), &topic.name);
-        is_whole = has_caught_up(&status, &name, since_ms);
+        let since_ms = last_seen_ms(topic_link_status.as_ref().unwrap_or(&status), &topic.name);
+        has_all_schemas = has_caught_up(&status, &name, since_ms);
     }
-    Ok((!is_whole).then(|| {
+    Ok((!has_all_schemas).then(|| {
         format!(
             "link {link} may not have copied it yet; `streambus mirror describe {link}` shows why {SCHEMAS_TOPIC} is behind, and a failover ends the wait"
         )
     }))
 }
 
-/// Whether a link has looked at its source after the source got this record.
+/// Whether the link has read the source's ends after the source got the record at `offset`.
 fn has_seen(status: &LinkStatus, partition: &TopicPartition, offset: Offset) -> bool {
     let topic = status.topics.get(&*partition.topic);
     topic.and_then(|it| it.source_ends.get(&partition.index)) > Some(&offset.0)
 }
 
-/// When the link began its last look at a topic of its source, as far as the status tells.
+/// When the link last began to read a topic's ends at the source, as far as the status shows.
 fn last_seen_ms(status: &LinkStatus, topic: &str) -> i64 {
     if status.is_source_down {
         return status.topics.get(topic).map_or(0, |it| it.reached_ms);

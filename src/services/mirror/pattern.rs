@@ -11,7 +11,7 @@ const PATTERN_BYTES_MAX: usize = 16 << 10;
 /// The most memory for the compiled form.
 const COMPILED_BYTES_MAX: usize = 4 << 20;
 
-/// Regular expressions, separated by commas. One of them must match the whole name.
+/// Regular expressions, separated by commas. A name matches if one expression matches all of it.
 #[derive(Debug, Clone)]
 pub(crate) struct Pattern(Option<Regex>);
 
@@ -39,7 +39,7 @@ impl Pattern {
             })
         };
         let alternatives = split_expressions(text).join("|");
-        // Alone first, because `a)|(b` would escape the anchors.
+        // The text must compile without the anchors too, because `a)|(b` would escape them.
         compile(&alternatives)?;
         Ok(Pattern(Some(compile(&format!("^(?:{alternatives})$"))?)))
     }
@@ -54,7 +54,7 @@ impl Pattern {
     }
 }
 
-/// Names as an ACL can describe them.
+/// A set of names that one ACL can describe: all names with a prefix, or a single name.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Scope {
     Prefix(String),
@@ -86,9 +86,17 @@ impl Scope {
     }
 }
 
-/// The scope of each expression, and whether it matches all of that. A lone dot counts as a dot,
-/// as people mean it.
-pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
+/// The names that one regular expression can match, as an ACL would describe them.
+#[derive(Debug)]
+pub(crate) struct ExpressionScope {
+    pub(crate) scope: Scope,
+    /// Whether the expression matches every name in the scope, as `pay-.*` does and `pay-[ab]` not.
+    pub(crate) is_exact: bool,
+}
+
+/// The scope of each expression in a pattern. A dot without `*` counts as a literal dot, because
+/// people mean it so in a name like `orders.eu`.
+pub(crate) fn scopes(text: &str) -> Vec<ExpressionScope> {
     let is_plain = |letter: char| letter.is_alphanumeric() || "._-/".contains(letter);
     let alternatives = split_expressions(text).into_iter().flat_map(|part| {
         if part.contains(['(', '[']) {
@@ -101,16 +109,17 @@ pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
         let part = part.trim_start_matches('^').trim_end_matches('$');
         let stem = part.strip_suffix(".*");
         let plain = stem.unwrap_or(part).replace("\\.", ".");
-        match plain.find(|letter| !is_plain(letter)) {
+        let (scope, is_exact) = match plain.find(|letter| !is_plain(letter)) {
             None if stem.is_some() => (Scope::Prefix(plain), true),
             None => (Scope::Name(plain), true),
             Some(_) if plain.contains('|') => (Scope::Prefix(String::new()), false),
-            // The last letter may be optional.
+            // The letter before the special character may be optional, as in `ab?`.
             Some(end) => (
                 Scope::Prefix(plain[..plain.floor_char_boundary(end.saturating_sub(1))].to_owned()),
                 false,
             ),
-        }
+        };
+        ExpressionScope { scope, is_exact }
     };
     alternatives
         .filter(|part| !part.is_empty())
@@ -118,14 +127,14 @@ pub(crate) fn scopes(text: &str) -> Vec<(Scope, bool)> {
         .collect()
 }
 
-/// The whole names that a pattern spells out, and that none of these topics has.
+/// The literal names in a pattern that are not among `topics`.
 pub(crate) fn unmatched_names<'n>(
     text: &str,
     topics: impl Iterator<Item = &'n str>,
 ) -> BTreeSet<String> {
     let names = scopes(text)
         .into_iter()
-        .filter_map(|(scope, _)| match scope {
+        .filter_map(|expression| match expression.scope {
             Scope::Name(name) => Some(name),
             Scope::Prefix(_) => None,
         });
@@ -136,13 +145,16 @@ pub(crate) fn unmatched_names<'n>(
     names
 }
 
-/// Splits at the commas that are not part of an expression, as that of `a{1,3}` is.
+/// Splits a pattern at its commas, except at those within an expression such as `a{1,3}`.
 fn split_expressions(text: &str) -> Vec<&str> {
     let mut depth = 0_usize;
     let mut is_escaped = false;
     let separates = |letter: char| {
+        if is_escaped {
+            is_escaped = false;
+            return false;
+        }
         match letter {
-            _ if std::mem::take(&mut is_escaped) => return false,
             '\\' => is_escaped = true,
             '{' | '[' => depth += 1,
             '}' | ']' => depth = depth.saturating_sub(1),

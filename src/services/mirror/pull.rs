@@ -1,8 +1,13 @@
 //! Copies the batches of the partitions that this node leads.
 //!
-//! The dispatcher finds these partitions and their leaders at the source. Each of those leaders has
-//! a fetcher, and each fetcher an appender. So the next fetch travels while the last is appended.
-//! [`streambus_rules::mirror_pull`] decides what to ask.
+//! Three kinds of threads share the work:
+//!
+//! * The **dispatcher** finds these partitions, and their leaders at the source.
+//! * One **fetcher** for each of those leaders sends the fetch requests.
+//! * One **appender** for each fetcher hands the batches to the broker, while the next fetch runs.
+//!
+//! The threads share a [`Slot`] for each partition. The state machine in
+//! [`streambus_rules::mirror_pull`] decides which request a partition needs next.
 
 mod appender;
 mod fetcher;
@@ -29,27 +34,31 @@ use crate::link::{ActiveLink, LocalClient, lock};
 use crate::read::BatchReader;
 use crate::requests::now_ms;
 use crate::source::SourceClient;
+use crate::status::LinkStatus;
 use crate::{identity, status};
 use fetcher::{Bandwidth, Fetcher};
 
 pub(crate) use slot::Slot;
 
-/// The time between two rounds if nothing happens, and the least time between them.
+/// The dispatcher's pause between two rounds, unless another thread wakes it.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
+/// An additional pause that no wake-up shortens.
 const ROUND_INTERVAL_MIN: Duration = Duration::from_millis(100);
 /// How often the settings of compaction are read again.
 const CONFIGS_EVERY: Duration = Duration::from_secs(10);
 /// The first cluster version in which a tombstone stays until each replica has compacted past it.
 const REPLICAS_WAIT_SINCE: i16 = 6;
+/// The most partitions in one request for local log positions.
 const POSITIONS_AT_ONCE: usize = 2_000;
 
+/// The local log positions, by local topic id and partition index.
 type Positions = BTreeMap<(TopicId, i32), MirrorPosition>;
 
 struct Dispatcher {
     link: Arc<ActiveLink>,
     local: LocalClient,
     source: SourceClient,
-    /// By the address of the source's broker. Dropping one ends its threads.
+    /// By the address of the source's broker. Dropping a fetcher ends its threads.
     fetchers: BTreeMap<String, Fetcher>,
     bandwidth: Arc<Bandwidth>,
     configs_read: Option<Instant>,
@@ -75,6 +84,7 @@ pub(crate) fn dispatch(link: &Arc<ActiveLink>) {
 }
 
 impl Dispatcher {
+    /// Finds the partitions that this node must copy now, and assigns each to a fetcher.
     fn run_round(&mut self) -> Result<()> {
         if let Err(error) = self.resolve_overtaken() {
             self.link.record_failure(&error);
@@ -99,7 +109,8 @@ impl Dispatcher {
         let mut slots: Vec<Arc<Slot>> = lock(&self.link.slots).values().cloned().collect();
         let is_paused =
             |slot: &mut Arc<Slot>| !mirroring.contains(&slot.local_id) || self.link.is_paused();
-        // Without a fetcher, no broken connection shows that the source has restarted.
+        // A paused partition has no fetcher, so it would not notice a restart of the source. It
+        // must compare its log with the source's before it fetches again.
         for slot in slots.extract_if(.., is_paused) {
             slot.state().pull.doubt();
         }
@@ -112,12 +123,13 @@ impl Dispatcher {
         self.refresh_compaction_configs(&names, &slots)?;
         let view = self.source.request(|client| {
             let view = client.metadata(Some(&names))?;
-            identity::check_cluster_id(&view, all.iter(), None).map(|()| view)
+            identity::check_cluster_id(&view, all.iter(), None)?;
+            Ok(view)
         })?;
         self.assign_fetchers(&slots, &view)
     }
 
-    /// Stops the topics in which a partition cannot go on.
+    /// Stops each topic in which a slot has a `stop_reason`, and drops those slots.
     fn stop_failed_topics(&mut self) -> Result<()> {
         let slots: Vec<Arc<Slot>> = lock(&self.link.slots).values().cloned().collect();
         let mut stopped = BTreeSet::new();
@@ -141,6 +153,7 @@ impl Dispatcher {
                     ),
                     Err(error) => {
                         let error = MirrorError::from(error);
+                        // A policy violation means that the topic's state no longer allows a stop.
                         if error.code() != Some(ErrorCode::PolicyViolation) {
                             return Err(error);
                         }
@@ -152,7 +165,8 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// The positions of the partitions that this node leads. The node refuses the others.
+    /// The log positions of the partitions that this node leads. Sends an empty append for each
+    /// partition, which the node refuses unless it is the leader.
     fn led_positions(&mut self, topics: &[&MirroredTopic]) -> Result<Positions> {
         let of_topic = |topic: &&MirroredTopic| {
             let topic_id = topic.id;
@@ -187,70 +201,92 @@ impl Dispatcher {
 
     /// Gives each partition that this node leads a slot, and drops the other slots.
     fn refresh_slots(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
-        let before = lock(&self.link.slots).clone();
-        let appended =
-            |(key, slot): (&(TopicId, i32), &Arc<Slot>)| (*key, slot.state().appended_end);
-        let appended: BTreeMap<_, _> = before.iter().map(appended).inserted();
+        let old_slots = lock(&self.link.slots).clone();
+        // Read before the positions, so that a concurrent append cannot look like a truncation.
+        let appended_ends: BTreeMap<_, _> = old_slots
+            .iter()
+            .map(|(key, slot)| (*key, slot.state().appended_end))
+            .inserted();
         let positions = self.led_positions(topics)?;
         let by_id: BTreeMap<TopicId, &MirroredTopic> =
             topics.iter().map(|it| (it.id, *it)).inserted();
-        let is_new_and_empty = |(key, position): (_, &MirrorPosition)| {
-            !before.contains_key(key) && position.log_end.0 == 0
-        };
-        // Without the status, the other partitions go on.
-        let status = positions.iter().any(is_new_and_empty).then(|| {
-            status::read_link_status(self.local.client()?, &self.link.name, self.link.created_ms)
-        });
-        let status = status
-            .and_then(|read| read.map_err(|error| self.link.record_failure(&error)).ok())
-            .map(Option::unwrap_or_default);
-        let mut after = BTreeMap::new();
-        for (key, position) in positions {
-            let Some(topic) = by_id.get(&key.0) else {
+        let has_new_empty_log = positions
+            .iter()
+            .any(|(key, position)| !old_slots.contains_key(key) && position.log_end.0 == 0);
+        // Only the link's status knows whether an empty log must begin at offset 0. If the status
+        // cannot be read, the empty logs wait and the other partitions go on.
+        let mut status = None;
+        if has_new_empty_log {
+            match self.read_status() {
+                Ok(found) => status = Some(found),
+                Err(error) => self.link.record_failure(&error),
+            }
+        }
+        let mut new_slots = BTreeMap::new();
+        for (key @ (topic_id, index), position) in positions {
+            let Some(topic) = by_id.get(&topic_id) else {
                 continue;
             };
-            let known = before
+            let old_slot = old_slots
                 .get(&key)
                 .filter(|slot| slot.source_id == topic.source.topic_id);
-            let slot = if let Some(slot) = known {
+            let slot = if let Some(slot) = old_slot {
                 let mut state = slot.state();
-                // The log is shorter if another node led it for a moment.
-                if (state.needs_position && state.retry_at <= Instant::now())
-                    || appended
-                        .get(&key)
-                        .is_some_and(|end| position.log_end < *end)
-                {
+                let is_retry_due = state.needs_position && state.retry_at <= Instant::now();
+                // The log may have been truncated while another node led it for a moment.
+                let was_truncated = appended_ends
+                    .get(&key)
+                    .is_some_and(|end| position.log_end < *end);
+                if is_retry_due || was_truncated {
                     state.restart(position);
                 }
                 Arc::clone(slot)
             } else if position.log_end.0 == 0 && status.is_none() {
                 continue;
             } else {
-                let partition = TopicPartition::new(topic.name.as_str(), key.1);
-                let last = self.last_committed_batch(&partition, position);
-                // The partition followed its source at least until its newest record.
-                let followed_ms =
-                    last.map_or(i64::MAX, |it| it.max_timestamp.max(self.link.followed_ms));
+                // The new slot needs the compaction settings of its topic.
                 self.configs_read = None;
-                let slot = Slot::new(partition, topic, position, followed_ms.min(now_ms()));
-                if let Some(last) = last {
-                    slot.state().pull.ends_with(last);
-                }
-                let seen = status.as_ref().and_then(|it| it.topics.get(&topic.name));
-                if seen
-                    .is_some_and(|it| it.id == topic.id.to_string() && it.awaited.contains(&key.1))
-                {
-                    slot.state().pull.begin_at_zero();
-                }
-                Arc::new(slot)
+                Arc::new(self.new_slot(topic, index, position, status.as_ref()))
             };
-            after.insert(key, slot);
+            new_slots.insert(key, slot);
         }
-        *lock(&self.link.slots) = after;
+        *lock(&self.link.slots) = new_slots;
         Ok(())
     }
 
-    /// The last batch of a log, if it is committed.
+    /// The link's stored status, or an empty one if none is stored yet.
+    fn read_status(&mut self) -> Result<LinkStatus> {
+        let local = self.local.client()?;
+        let stored = status::read_link_status(local, &self.link.name, self.link.created_ms)?;
+        Ok(stored.unwrap_or_default())
+    }
+
+    /// A slot that continues at the end of the local log.
+    fn new_slot(
+        &mut self,
+        topic: &MirroredTopic,
+        index: i32,
+        position: MirrorPosition,
+        status: Option<&LinkStatus>,
+    ) -> Slot {
+        let partition = TopicPartition::new(topic.name.as_str(), index);
+        let last = self.last_committed_batch(&partition, position);
+        // The partition followed its source at least until the time of its newest record.
+        let followed_ms = last.map_or(i64::MAX, |it| it.max_timestamp.max(self.link.followed_ms));
+        let slot = Slot::new(partition, topic, position, followed_ms.min(now_ms()));
+        if let Some(last) = last {
+            slot.state().pull.ends_with(last);
+        }
+        let topic_status = status.and_then(|it| it.topics.get(&topic.name));
+        if topic_status
+            .is_some_and(|it| it.id == topic.id.to_string() && it.awaited.contains(&index))
+        {
+            slot.state().pull.begin_at_zero();
+        }
+        slot
+    }
+
+    /// The header of the last batch of a local log, if that batch is committed and readable.
     fn last_committed_batch(
         &mut self,
         partition: &TopicPartition,
@@ -268,6 +304,8 @@ impl Dispatcher {
         BatchReader::new(client, partition, Offset(end.0 - 1)..end).first_header()
     }
 
+    /// Gives each slot what it needs to notice lost tombstones: its topic's `delete.retention.ms`,
+    /// and whether the source's replicas wait for each other before they remove a tombstone.
     fn refresh_compaction_configs(&mut self, names: &[&str], slots: &[Arc<Slot>]) -> Result<()> {
         if self
             .configs_read
@@ -279,7 +317,7 @@ impl Dispatcher {
             .local
             .client()?
             .gather_configs(ConfigOwner::Topic, names, None)?;
-        // The broker calls a missing topic of a tenant invalid, for the slash in its name.
+        // The broker reports a tenant's missing topic as invalid, because its name has a slash.
         let found = found.excusing(ErrorCode::InvalidTopicException);
         let found = found.excusing(ErrorCode::UnknownTopicOrPartition).whole()?;
         let source_version = self
@@ -296,7 +334,8 @@ impl Dispatcher {
         Ok(())
     }
 
-    /// Gives each slot to the fetcher of its leader at the source.
+    /// Assigns each slot to the fetcher of its leader at the source. Starts the missing fetchers,
+    /// and stops the unused ones. A slot without a leader gets no fetcher in this round.
     fn assign_fetchers(&mut self, slots: &[Arc<Slot>], view: &ClusterView) -> Result<()> {
         let topics: BTreeMap<_, _> = view.topics.iter().map(|it| (&it.name, it)).inserted();
         let brokers: BTreeMap<_, _> = view.brokers.iter().map(|it| (it.id, it)).inserted();

@@ -21,7 +21,7 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct BatchReader<'c> {
     client: &'c mut Client,
     cursor: RangeCursor,
-    /// Whole batches of the range.
+    /// The complete batches of the last fetch that lie in the range.
     fetched: Vec<u8>,
     /// Where the next batch begins in `fetched`.
     position: usize,
@@ -48,12 +48,16 @@ impl<'c> BatchReader<'c> {
                 return Ok(None);
             };
             let batches: Vec<_> = fetched.batches().map(|batch| batch.as_bytes()).collect();
-            (self.fetched, self.position) = (batches.concat(), 0);
+            self.fetched = batches.concat();
+            self.position = 0;
         }
         let batch = Batches::new(&self.fetched[self.position..])
             .flatten()
             .next();
-        Ok(batch.inspect(|batch| self.position += batch.as_bytes().len()))
+        if let Some(batch) = &batch {
+            self.position += batch.as_bytes().len();
+        }
+        Ok(batch)
     }
 
     /// The header of the first batch, if one fetch brings it.
@@ -71,10 +75,12 @@ fn read_next(
     Ok(client.with_patience(timeout, |client| client.read_next(cursor))?)
 }
 
-/// Hands on the committed records in a range, which must end at or before the last stable offset.
+/// Calls `on_record` for the committed records in a range. The range must end at or before the last
+/// stable offset.
 pub(crate) fn for_each_committed_record(
     client: &mut Client,
-    (partition, range): (&TopicPartition, Range<Offset>),
+    partition: &TopicPartition,
+    range: Range<Offset>,
     mut on_record: impl FnMut(&BatchView<'_>, &Record<'_>) -> Result<()>,
 ) -> Result<()> {
     let mut cursor = RangeCursor::new(partition.clone(), range, Isolation::ReadCommitted);
@@ -90,11 +96,12 @@ pub(crate) fn for_each_committed_record(
     Ok(())
 }
 
-/// Reads a range, and goes on at the new start of the log whenever retention overtakes the read.
-/// Returns the last such start.
+/// Calls `read` for a range. Whenever retention deletes the records first, calls it again from the
+/// new log start offset. Returns the last such offset, or `None` if nothing was deleted.
 pub(crate) fn read_past_retention(
     client: &mut Client,
-    (partition, mut range): (&TopicPartition, Range<Offset>),
+    partition: &TopicPartition,
+    mut range: Range<Offset>,
     mut read: impl FnMut(&mut Client, Range<Offset>) -> Result<()>,
 ) -> Result<Option<Offset>> {
     let mut moved = None;
@@ -107,14 +114,16 @@ pub(crate) fn read_past_retention(
                 if start <= range.start {
                     return Err(error);
                 }
-                (range.start, moved) = (start, Some(start));
+                range.start = start;
+                moved = Some(start);
             }
             outcome => return outcome.map(|()| moved),
         }
     }
 }
 
-/// Whether compaction has worked on the records from this offset on.
+/// Whether compaction or retention has removed records from this offset on, or compaction has
+/// scheduled a removal.
 pub(crate) fn was_compacted_from(
     client: &mut Client,
     partition: &TopicPartition,
@@ -125,13 +134,16 @@ pub(crate) fn was_compacted_from(
     loop {
         match read_next(client, &mut cursor, STALL_TIMEOUT) {
             Ok(None) => return Ok(false),
-            Ok(Some(fetched))
-                if !fetched.has_gaps()
-                    && !fetched
-                        .batches()
-                        .any(|it| it.attributes().has_delete_horizon()) => {}
-            Err(error) if error.code() != Some(ErrorCode::OffsetOutOfRange) => return Err(error),
-            _ => return Ok(true),
+            Ok(Some(fetched)) => {
+                let has_delete_horizon = fetched
+                    .batches()
+                    .any(|it| it.attributes().has_delete_horizon());
+                if fetched.has_gaps() || has_delete_horizon {
+                    return Ok(true);
+                }
+            }
+            Err(error) if error.code() == Some(ErrorCode::OffsetOutOfRange) => return Ok(true),
+            Err(error) => return Err(error),
         }
     }
 }
@@ -139,39 +151,32 @@ pub(crate) fn was_compacted_from(
 /// The first offset of each transaction, by its producer.
 pub(crate) type TransactionStarts = BTreeMap<ProducerId, Offset>;
 
-/// All transactions that a switch has aborted. The metadata lists only the first, and the log the
-/// others. `None` if it no longer does.
+/// All transactions that a switch has aborted in a partition. The fork lists only the first few, so
+/// the others come from the abort markers that follow the fork. `None` if those cannot be read.
 pub(crate) fn transactions_aborted_by_switch(
     client: &mut Client,
     partition: &TopicPartition,
     fork: &Fork,
 ) -> Option<TransactionStarts> {
-    let (mut found, count): (TransactionStarts, _) = (
-        fork.aborted.iter().copied().collect(),
-        usize::try_from(fork.aborted_count).ok()?,
-    );
+    let mut found: TransactionStarts = fork.aborted.iter().copied().collect();
+    let count = usize::try_from(fork.aborted_count).ok()?;
     let markers = fork.offset..Offset(fork.offset.0 + i64::from(fork.aborted_count));
     let mut cursor = RangeCursor::new(partition.clone(), markers, Isolation::ReadCommitted);
     while found.len() < count {
-        found.extend(
-            client
-                .read_next(&mut cursor)
-                .ok()??
-                .aborted()
-                .filter(|(_, first)| *first < fork.offset),
-        );
+        let fetched = client.read_next(&mut cursor).ok()??;
+        found.extend(fetched.aborted().filter(|(_, first)| *first < fork.offset));
     }
     Some(found)
 }
 
-/// The transactions that are open at an offset. It reads the whole log before that.
+/// The transactions that are open at offset `end`. Reads the whole log before that offset.
 pub(crate) fn transactions_open_at(
     client: &mut Client,
     partition: &TopicPartition,
     end: Offset,
 ) -> Result<TransactionStarts> {
     let mut open = TransactionStarts::new();
-    read_past_retention(client, (partition, Offset(0)..end), |client, range| {
+    read_past_retention(client, partition, Offset(0)..end, |client, range| {
         open.clear();
         let mut reader = BatchReader::new(client, partition, range);
         while let Some(batch) = reader.next_batch()? {

@@ -7,27 +7,28 @@ use utoipa::ToSchema;
 
 use crate::error::Result;
 use crate::failover::{group_risk_notes, loss_notes};
-use crate::follow::not_carried;
+use crate::follow::{UncopiedState, uncopied_state};
 use crate::options::{JobKind, LinkEnding, LinkOptions, find_link, latest_mirrors, topics_of_link};
 use crate::requests::{all_tenants_client, now_ms};
 use crate::settings::LinkSettings;
 use crate::status;
 use crate::status::{JobState, JobStatus, LinkStatus};
 
-/// A status is written each second, unless requests to the source run into their timeouts.
+/// A status of this age is reported as stale. One is written each second, unless requests to the
+/// source time out.
 const STALE_MS: i64 = 60_000;
-/// The lag is measured each second, so a smaller one means nothing.
+/// A smaller lag is reported as 0, because the lag is measured only once a second.
 pub(crate) const LAG_MS_MIN: i64 = 3_000;
 
-/// What a link does.
+/// The state of a link.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum LinkState {
-    /// The cluster has not looked at the source yet.
+    /// The service has not contacted the source yet.
     Starting,
-    /// It copies.
+    /// The link copies records.
     Mirroring,
-    /// An operator has paused it.
+    /// An operator has paused the link.
     Paused,
     /// The source does not answer.
     SourceDown,
@@ -35,62 +36,62 @@ pub enum LinkState {
     Stopped,
     /// A promotion runs.
     Promoting,
-    /// It has ended with a promotion.
+    /// The link has ended with a promotion.
     Promoted,
-    /// It has ended with a failover.
+    /// The link has ended with a failover.
     FailedOver,
 }
 
 /// A link with its topics.
 #[derive(Debug, Clone, Serialize)]
 pub struct LinkReport {
-    /// Its name.
+    /// The link's name.
     pub name: String,
-    /// What it does.
+    /// The link's state.
     pub state: LinkState,
-    /// What it copies.
+    /// What the link copies.
     pub settings: LinkSettings,
-    /// How it secures its connections, without the secret.
+    /// How the link secures its connections, without the secret.
     pub security: Option<String>,
-    /// The sum over its topics.
+    /// The sum of the topics' lags in offsets.
     pub lag_records: Option<i64>,
-    /// The largest of its topics. `None` if one of them has none.
+    /// The largest of the mirrors' lags in seconds. `None` if the lag of one mirror is unknown.
     pub lag_seconds: Option<i64>,
-    /// Why it does not advance.
+    /// Why the link does not advance.
     pub error: Option<String>,
-    /// What it leaves out, and why.
+    /// What the link leaves out, and why.
     pub notes: Vec<String>,
-    /// The kinds of state that it never copies.
+    /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
-    /// Whether `not_carried` lacks the schemas.
+    /// Whether the link copies the source's schemas.
     #[serde(skip)]
     pub copies_schemas: bool,
     /// The job that runs, or the last one.
     pub job: Option<JobStatus>,
-    /// Its topics, by name.
+    /// The link's topics, sorted by name.
     pub topics: Vec<TopicReport>,
 }
 
 /// A topic that came through a link.
 #[derive(Debug, Clone, Serialize)]
 pub struct TopicReport {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
-    /// What it accepts.
+    /// The topic's [`MirrorState`], as text.
     pub state: &'static str,
-    /// Why it has stopped, or is read-only.
+    /// Why the topic has stopped, or is read-only.
     pub reason: Option<String>,
-    /// The number of its partitions.
+    /// The number of partitions.
     pub partitions: i32,
-    /// The offsets that it lacks, by the source's last answer.
+    /// The number of offsets that the mirror lacks, according to the source's last answer.
     pub lag_records: Option<i64>,
     /// A failover keeps everything that the source had this long ago. `None` during a first copy.
     pub lag_seconds: Option<i64>,
 }
 
 fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicReport {
-    let known = status.and_then(|status| status.topics.get(&topic.name));
-    let known = known.filter(|_| topic.state.is_mirror());
+    let topic_status = status.and_then(|status| status.topics.get(&topic.name));
+    let topic_status = topic_status.filter(|_| topic.state.is_mirror());
     let seconds = |reached_ms: i64| match now_ms() - reached_ms {
         age_ms if age_ms < LAG_MS_MIN => 0,
         age_ms => age_ms / 1_000,
@@ -100,13 +101,15 @@ fn topic_report(topic: &MirroredTopic, status: Option<&LinkStatus>) -> TopicRepo
         state: topic.state.as_str(),
         reason: Some(topic.reason.clone()).filter(|reason| !reason.is_empty()),
         partitions: topic.partition_count,
-        lag_records: known
-            .map(|known| known.lag_records)
+        lag_records: topic_status
+            .map(|topic_status| topic_status.lag_records)
             .filter(|lag| *lag > 0 || topic.state != MirrorState::Stopped),
-        lag_seconds: known.filter(|known| !known.is_first_copy).map(|known| {
-            let rewound_ms = status.and_then(|status| status.rewind_time_ms(topic));
-            seconds(known.reached_ms.min(rewound_ms.unwrap_or(i64::MAX)))
-        }),
+        lag_seconds: topic_status
+            .filter(|topic_status| !topic_status.is_first_copy)
+            .map(|topic_status| {
+                let rewound_ms = status.and_then(|status| status.rewind_time_ms(topic));
+                seconds(topic_status.reached_ms.min(rewound_ms.unwrap_or(i64::MAX)))
+            }),
     }
 }
 
@@ -176,11 +179,13 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
         .iter()
         .map(|topic| topic_report(topic, live))
         .collect();
-    // A link that fails before it has a topic has copied nothing, so 0 would mislead.
+    // A link that fails before it has a topic has copied nothing, so a lag of 0 would mislead.
     let measured =
         live.filter(|it| !reports.is_empty() || (it.error.is_none() && !it.is_source_down));
-    let (not_carried, copies_schemas) =
-        not_carried((client, mirrors), &link.name, &options.settings);
+    let UncopiedState {
+        kinds: not_carried,
+        copies_schemas,
+    } = uncopied_state(client, mirrors, &link.name, &options.settings);
     Ok(LinkReport {
         name: link.name.clone(),
         state: link_state(&options, status, &topics),
@@ -213,7 +218,7 @@ fn link_report(client: &mut Client, link: &MirrorLink, mirrors: &Mirrors) -> Res
     })
 }
 
-/// The links as the node knows them. It needs no controller then.
+/// The latest links. If no controller answers quickly, the links as the node last knew them.
 fn available_mirrors(client: &mut Client) -> Result<Mirrors> {
     match client.impatiently(|client| latest_mirrors(client, false)) {
         Ok(mirrors) => Ok(mirrors),
@@ -221,7 +226,7 @@ fn available_mirrors(client: &mut Client) -> Result<Mirrors> {
     }
 }
 
-/// All links, by name.
+/// Reports on all links, sorted by name.
 ///
 /// # Errors
 /// If the cluster does not answer, or refuses.
@@ -235,10 +240,10 @@ pub fn list(client: &mut Client) -> Result<Vec<LinkReport>> {
         .collect()
 }
 
-/// One link.
+/// Reports on one link.
 ///
 /// # Errors
-/// Also if there is no such link.
+/// If there is no such link, or the cluster does not answer or refuses.
 pub fn describe(client: &mut Client, name: &str) -> Result<LinkReport> {
     let client = &mut all_tenants_client(client)?;
     let mirrors = available_mirrors(client)?;

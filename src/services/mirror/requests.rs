@@ -1,4 +1,4 @@
-//! What several parts of the service ask of either cluster.
+//! Small requests and clients that several modules need, for the source and for this cluster.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ pub(crate) fn partitions_of(topic: &Topic) -> impl Iterator<Item = TopicPartitio
     topic.partitions.keys().map(name)
 }
 
-/// The high watermarks that leaders know now. It waits for none, because the next round asks again.
+/// The high watermarks, from one attempt. A partition without a leader becomes a gap in the result.
 pub(crate) fn available_high_watermarks(
     client: &mut Client,
     partitions: &[TopicPartition],
@@ -29,12 +29,13 @@ pub(crate) fn available_high_watermarks(
     })
 }
 
-/// The log starts, without those that no leader knows now.
+/// The log start offsets, from one attempt. A partition without a leader is left out.
 pub(crate) fn available_log_starts(client: &mut Client, partitions: &[TopicPartition]) -> Offsets {
     let starts = client.with_patience(Duration::ZERO, |client| client.start_offsets(partitions));
     starts.partial().0
 }
 
+/// The client id with which an operator sees the topics of all tenants.
 pub(crate) fn all_tenants_client_id() -> String {
     format!("{ALL_TENANTS_CLIENT}-mirror")
 }
@@ -47,17 +48,17 @@ pub(crate) fn all_tenants_client(client: &mut Client) -> Result<Client> {
     })?)
 }
 
-/// A client for which groups, transactions and ACLs are those of a tenant.
+/// A client of the same user that sees the groups, transactions and ACLs of one tenant.
 pub(crate) fn tenant_client(client: &mut Client, id: &str) -> Result<Client> {
     Ok(client.sibling(|config| config.client_id = format!("{ALL_TENANTS_CLIENT}@{id}"))?)
 }
 
-/// A name with its tenant in front, if it has one.
+/// `TENANT/NAME`, or just the name in the default tenant.
 pub(crate) fn qualified_name(tenant: Option<&str>, name: &str) -> String {
     tenant.map_or_else(|| name.to_owned(), |id| joined(id, name))
 }
 
-/// Nodes of an earlier version would ignore what is asked.
+/// Refuses a feature below a cluster version, because older nodes would silently ignore it.
 pub(crate) fn require_version(client: &mut Client, version: i16, what: &str) -> Result<()> {
     if client.cluster_version()? >= Some(version) {
         return Ok(());

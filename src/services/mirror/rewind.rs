@@ -1,10 +1,13 @@
-//! Takes the transactions of a mirror back to its last whole cut, before a failover switches it.
+//! Rewinds a mirror to its last whole cut, before a failover switches it.
 //!
-//! A partition ends before its first commit after the cut. The switch aborts what is open there.
-//! A partition without such a commit keeps all its records.
+//! Each partition is truncated at its first commit marker after the cut. The switch then aborts the
+//! transactions that are open there. A partition without such a marker keeps all its records.
 //!
-//! The topics stop first, so that they take no more batches. Then the records that go are saved,
-//! and only then does the cluster learn of the rewind. So each step can be repeated after a crash.
+//! The steps have this order, so that each can be repeated after a crash:
+//!
+//! 1. The topics stop, and take no more batches.
+//! 2. The records that will be removed are saved to a file.
+//! 3. The rewind is planned in the cluster's metadata. The switch carries it out.
 
 mod tail;
 
@@ -19,7 +22,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::DescribeMirrorsRequest;
 
-use crate::cut::{GapSearch, GroupCut, LinkCut};
+use crate::cut::{GapOutcome, GapSearch, GroupCut, LinkCut};
 use crate::error::{MirrorError, Result};
 use crate::failback::groups;
 use crate::requests::{available_high_watermarks, qualified_name, tenant_client};
@@ -28,9 +31,9 @@ use crate::status::LinkStatus;
 use crate::tail_file::{RecordLine, TailFile};
 pub(crate) use tail::RewoundTail;
 
-/// Why a topic is stopped while a failover saves its tail.
+/// The stop reason of a topic while a failover saves its tail.
 const FAILING_OVER: &str = "a failover has begun; run it again, or resume the link";
-/// The search for gaps in the newest cut. After this time, the cut before it is used.
+/// How long the newest cut is searched for gaps. After this time, the last whole cut is used.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
 
 pub(crate) fn is_failing_over(topic: &MirroredTopic) -> bool {
@@ -42,8 +45,9 @@ pub(crate) fn has_stopped_on_error(topic: &MirroredTopic) -> bool {
     topic.state == MirrorState::Stopped && !is_failing_over(topic)
 }
 
-/// Whether a failover leaves a topic as it is, because its source may no longer have its records.
-/// A topic that has stopped only because its link was deleted still goes back to the cut.
+/// Whether a failover must not rewind a topic. The source of a topic that has stopped on an error
+/// may no longer have its records. A topic that has stopped only because its link was deleted is
+/// rewound as usual.
 pub(crate) fn keeps_its_tail(topic: &MirroredTopic) -> bool {
     has_stopped_on_error(topic) && topic.reason != format!("link {} was deleted", topic.source.link)
 }
@@ -54,7 +58,7 @@ pub(crate) fn stop_for_failover(client: &mut Client, topic: &MirroredTopic) -> R
     Ok(client.alter_mirror(&topic.name, &change, false)?)
 }
 
-/// Waits until the leaders of a topic know that it has stopped.
+/// Waits until the leaders of a topic's partitions know that the topic has stopped.
 fn await_stop(client: &mut Client, topic: &str) -> Result<()> {
     let request = DescribeMirrorsRequest {
         topics: Some(Vec::new().into()),
@@ -73,8 +77,9 @@ fn await_stop(client: &mut Client, topic: &str) -> Result<()> {
     })?)
 }
 
-/// The cut to which these topics go back: the newest, if they have it whole by now. Topics that
-/// have switched count with their forks, so that a second run finds the same cut.
+/// The cut to rewind these topics to: the newest cut if it has become whole, and otherwise the last
+/// whole one. A topic that has switched counts with its forks as its ends, so that a second run
+/// chooses the same cut.
 pub(crate) fn choose_cut<'s>(
     client: &mut Client,
     status: &'s LinkStatus,
@@ -86,23 +91,21 @@ pub(crate) fn choose_cut<'s>(
 }
 
 fn is_cut_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -> Result<bool> {
-    let own = topics.iter().filter(|topic| !keeps_its_tail(topic));
-    let own = own.filter_map(|topic| Some((*topic, cut.topic_cut(topic)?)));
-    let own: Vec<_> = own.filter(|(_, it)| it.has_required_ends()).collect();
-    let (names, mut gaps): (Vec<_>, _) = (
-        own.iter().map(|(topic, _)| &*topic.name).collect(),
-        GapSearch::default(),
-    );
+    let in_cut = topics.iter().filter(|topic| !keeps_its_tail(topic));
+    let in_cut = in_cut.filter_map(|topic| Some((*topic, cut.topic_cut(topic)?)));
+    let in_cut: Vec<_> = in_cut.filter(|(_, it)| it.has_required_ends()).collect();
+    let names: Vec<_> = in_cut.iter().map(|(topic, _)| &*topic.name).collect();
+    let mut gaps = GapSearch::default();
     gaps.prepare(client, &names)?;
     let deadline = Instant::now() + SEARCH_TIME;
-    for (topic, known) in own {
+    for (topic, topic_cut) in in_cut {
         let partition = |index| TopicPartition::new(&*topic.name, index);
         let partitions: Vec<_> = (0..topic.partition_count).map(partition).collect();
         let (mut ends, _) = available_high_watermarks(client, &partitions).partial();
         let forks = topic.forks.iter();
         ends.extend(forks.map(|fork| (partition(fork.partition), fork.offset)));
-        if !known.is_reached(&topic.name, &ends)
-            || gaps.search_topic(client, (&topic.name, known), deadline)? != Some(false)
+        if !topic_cut.is_reached(&topic.name, &ends)
+            || gaps.search_topic(client, &topic.name, topic_cut, deadline)? != GapOutcome::NoGap
         {
             return Ok(false);
         }
@@ -110,13 +113,15 @@ fn is_cut_whole(client: &mut Client, cut: &LinkCut, topics: &[&MirroredTopic]) -
     Ok(true)
 }
 
-/// What a failover takes back.
+/// The plan of one failover's rewind.
 pub(crate) struct Rewind<'a> {
+    /// The cut to rewind to.
     cut: &'a LinkCut,
+    /// The newest cut, which may not be whole.
     newest: &'a LinkCut,
     /// The partitions that lose records.
     pub(crate) tails: BTreeMap<TopicPartition, RewoundTail>,
-    /// Where the partitions of the topics in the cut end afterwards.
+    /// The log end offsets after the rewind, for all partitions of the cut's topics.
     ends: Offsets,
 }
 
@@ -130,7 +135,7 @@ impl<'a> Rewind<'a> {
         }
     }
 
-    /// Finds what a topic loses.
+    /// Finds the records that each partition of a topic loses, and adds them to the plan.
     pub(crate) fn find_tails(&mut self, client: &mut Client, topic: &MirroredTopic) -> Result<()> {
         let Some(cut) = self.cut.topic_cut(topic).filter(|_| !keeps_its_tail(topic)) else {
             return Ok(());
@@ -140,30 +145,35 @@ impl<'a> Rewind<'a> {
         }
         for index in 0..topic.partition_count {
             let partition = TopicPartition::new(&*topic.name, index);
-            // A partition that has never had a transaction need not be read.
+            // If a partition has no transaction up to the newest cut, the search can begin there.
             let newest = self.newest.topic_cut(topic);
-            let plain = newest.filter(|it| !it.transactional.contains_key(&index));
-            let plain = plain.filter(|_| !cut.transactional.contains_key(&index));
-            let cut = plain.unwrap_or(cut);
+            let without_transactions = newest.filter(|it| !it.transactional.contains_key(&index));
+            let without_transactions =
+                without_transactions.filter(|_| !cut.transactional.contains_key(&index));
+            let cut = without_transactions.unwrap_or(cut);
             let position = client.mirror_position(&partition)?;
             let from = cut.floor(index).max(position.log_start);
-            let read = (&partition, from..position.log_end);
-            let tail = RewoundTail::find(client, read, cut.end(index))?;
+            let range = from..position.log_end;
+            let tail = RewoundTail::find(client, &partition, range, cut.end(index))?;
             let end = tail
                 .as_ref()
                 .map_or(position.log_end, |it| it.removed.start);
             self.ends.insert(partition.clone(), end);
-            self.tails.extend(tail.map(|tail| (partition, tail)));
+            if let Some(tail) = tail {
+                self.tails.insert(partition, tail);
+            }
         }
         Ok(())
     }
 
-    /// Saves what a topic loses, and has its switch remove that. Returns the file.
+    /// Saves the records that a topic loses, and then plans their removal in the metadata. Returns
+    /// the file, if there are such records.
     pub(crate) fn save_and_plan(
         &self,
         client: &mut Client,
         topic: &MirroredTopic,
-        (folder, line): (&Path, RecordLine),
+        folder: &Path,
+        line: RecordLine,
     ) -> Result<Option<PathBuf>> {
         let partitions = (0..topic.partition_count).map(|it| TopicPartition::new(&*topic.name, it));
         let tails: Vec<_> = partitions.map(|it| (self.tails.get(&it), it)).collect();
@@ -187,14 +197,14 @@ impl<'a> Rewind<'a> {
             })?;
         }
         file.publish().map_err(write_error)?;
-        // Also without a tail, because an earlier run may have planned one.
+        // A topic without a tail needs the request too: it cancels the plan of an earlier run.
         let offsets: Vec<_> = ranges.iter().map(|it| it.map(|it| it.start)).collect();
         client.plan_rewind(topic.id, &offsets)?;
         Ok(has_lines.then_some(path))
     }
 
-    /// Gives each transactional group its offsets in the cut, and moves other groups back to the
-    /// new ends. Returns notes about those that cannot be moved.
+    /// Gives each transactional group its offsets from the cut. Moves each other group that is
+    /// beyond the new log ends back to them. Returns a note for each group that could not be moved.
     pub(crate) fn move_groups(&self, client: &mut Client) -> Vec<String> {
         let mut notes = Vec::new();
         for group in &self.cut.groups {
@@ -211,19 +221,23 @@ impl<'a> Rewind<'a> {
         let tenants: BTreeSet<_> = ends.keys().map(|it| tenant_of(&it.topic)).inserted();
         for tenant in tenants {
             let moved = as_tenant(client, tenant, |client| {
-                for (group, ends) in groups::find_beyond_cuts(client, tenant, &ends)? {
-                    let moved = groups::move_back(client, (&group, &ends), Duration::ZERO);
-                    notes.extend(moved.err().map(|why| why.to_string()));
+                for group in groups::find_beyond_cuts(client, tenant, &ends)? {
+                    if let Err(why) = groups::move_back(client, &group, Duration::ZERO) {
+                        notes.push(why.to_string());
+                    }
                 }
                 Ok(())
             });
-            let unmoved =
-                |why| format!("groups may have read beyond the cut, and stay there: {why}");
-            notes.extend(moved.err().map(unmoved));
+            if let Err(why) = moved {
+                notes.push(format!(
+                    "groups may have read beyond the cut, and stay there: {why}"
+                ));
+            }
         }
         notes
     }
 
+    /// Commits a group's offsets from the cut, capped at the log ends after the rewind.
     fn commit_cut_offsets(&self, client: &mut Client, group: &GroupCut) -> Result<()> {
         let clamped = group.positions().into_iter().filter_map(|(it, mut one)| {
             let topic = qualified_name(group.tenant.as_deref(), &it.topic);

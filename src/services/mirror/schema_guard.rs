@@ -1,9 +1,11 @@
 //! Keeps a link from copying records whose schema ids name other schemas here.
 //!
-//! If this cluster has no registry, or a copy of the source's, no batch is read. Otherwise each
-//! batch is searched before its append, because a producer may begin to use a schema at any time.
-//! An id that this cluster lacks is harmless, because its registry skips the ids of a source. The
-//! copy of a third cluster's registry does not.
+//! If this cluster has no registry, or a mirror of the source's registry, the ids cannot differ and
+//! no batch is read. Otherwise each batch is searched for ids before its append, because a producer
+//! may begin to use a schema at any time.
+//!
+//! An id that the local registry lacks is harmless, because the registry never assigns the ids of a
+//! source. The exception is a local registry that mirrors a third cluster, which may assign any id.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Mutex;
@@ -27,7 +29,7 @@ use crate::requests::qualified_name;
 use crate::settings::{LinkSettings, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 use crate::source::SourceClient;
 
-/// How long a link goes by what it has read of this cluster's registry.
+/// How long a link relies on what it has read of this cluster's registry.
 const REFRESH_EVERY: Duration = Duration::from_secs(10);
 /// How long an id stays accepted for a topic. A comparison costs six requests.
 const ACCEPTED_FOR: Duration = Duration::from_mins(1);
@@ -38,7 +40,7 @@ struct RegistryReader {
     ids: RegistryIds,
     topic_id: TopicId,
     end: Offset,
-    /// Whether the user may not see or read it.
+    /// Whether the user may not describe or read the registry's topic.
     is_hidden: bool,
 }
 
@@ -58,7 +60,8 @@ impl RegistryReader {
     fn read(&mut self, client: &mut Client, name: &str) -> Result<(), ClientError> {
         let Some(topic) = client.metadata(Some(&[name]))?.topics.pop() else {
             *self = RegistryReader::default();
-            // Only a refusal tells a hidden topic from a missing one.
+            // Metadata omits both a hidden topic and a missing one. DescribeConfigs refuses only
+            // the hidden one as unauthorized.
             let resource = ConfigResource::Topic(name.to_owned());
             let describe = |client: &mut Client| client.describe_configs(&resource, false);
             return match client.with_patience(Duration::ZERO, describe) {
@@ -83,7 +86,7 @@ impl RegistryReader {
     }
 }
 
-/// Who gives out the ids of this cluster's registry.
+/// Which cluster assigns the ids in this cluster's registry.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum IdIssuer {
     /// The source, or nobody so far.
@@ -103,16 +106,18 @@ struct Registries {
 }
 
 impl Registries {
-    /// Why records with these ids must not be copied, if so.
+    /// The reason why records with these ids must not be copied, or `None` if they may. The two
+    /// contexts are the topic's `schema.context` on each side.
     fn find_conflict(
         &self,
         settings: &LinkSettings,
-        (source_context, local_context): (&ContextPrefix, &ContextPrefix),
+        source_context: &ContextPrefix,
+        local_context: &ContextPrefix,
         ids: &BTreeSet<i32>,
     ) -> Option<String> {
         let own = &self.own.ids;
         if self.source.is_hidden {
-            // With either choice, the user has said where the schemas are.
+            // By turning schemas off, or by choosing a context, the user vouches for the ids.
             let is_trusted = !settings.selects_schemas() || source_context != local_context;
             let id = ids
                 .iter()
@@ -143,6 +148,7 @@ impl Registries {
 
 const IMPORT_ADVICE: &str = "import the source's schemas into a context with `streambus schema export --registry SOURCE_URL | streambus schema import --registry URL/contexts/.NAME`, give consumers that URL, and";
 
+/// The name of the topic that holds the schemas for `topic`: the `_schemas` of its tenant.
 fn schemas_topic_for(topic: &str) -> String {
     qualified_name(tenant_of(topic), SCHEMAS_TOPIC)
 }
@@ -154,7 +160,7 @@ fn context_of(client: &mut Client, topic: &str) -> Result<ContextPrefix> {
     Ok(ContextPrefix::of_setting(value))
 }
 
-/// Who gives out the ids in this topic. `source` is the id of the link's source.
+/// Which cluster assigns the ids in the schemas topic `name`. `source` is the source's cluster id.
 fn look_up_issuer(local: &mut Client, name: &str, source: Option<&str>) -> Result<IdIssuer> {
     if local.metadata(Some(&[name]))?.topics.is_empty() {
         return Ok(IdIssuer::Source);
@@ -174,12 +180,16 @@ fn look_up_issuer(local: &mut Client, name: &str, source: Option<&str>) -> Resul
 /// Refuses a new link if the subjects of one of its topics have ids that name other schemas here.
 pub(crate) fn check_subjects(
     local: &mut Client,
-    (source, cluster): (&mut Client, Option<&str>),
+    source: &mut Client,
+    source_cluster_id: Option<&str>,
     settings: &LinkSettings,
     topics: &[&Topic],
 ) -> Result<()> {
+    if settings.trusts_schema_ids() {
+        return Ok(());
+    }
     let mut by_registry = BTreeMap::<_, Vec<&str>>::new();
-    for topic in topics.iter().filter(|_| !settings.trusts_schema_ids()) {
+    for topic in topics {
         let names = by_registry
             .entry(schemas_topic_for(&topic.name))
             .or_default();
@@ -187,19 +197,19 @@ pub(crate) fn check_subjects(
     }
     for (name, topics) in by_registry {
         let mut registries = Registries {
-            issuer: look_up_issuer(local, &name, cluster)?,
+            issuer: look_up_issuer(local, &name, source_cluster_id)?,
             ..Registries::default()
         };
         if registries.issuer == IdIssuer::Source {
             continue;
         }
         registries.own.catch_up(local, &name)?;
-        // The link reads it with the rights of a service, and compares then.
+        // The running link reads the registry with the rights of a service, and compares then.
         if registries.own.is_hidden {
             continue;
         }
         registries.source.catch_up(source, &name)?;
-        // The link notes a topic whose settings it may not see, and does not copy it.
+        // A topic whose configs the user may not see is skipped: the link will not copy it either.
         let found = source.gather_configs(ConfigOwner::Topic, &topics, Some(&[CONTEXT]))?;
         for (topic, set) in found.partial().0 {
             let source_context = ContextPrefix::of_setting(set.value(CONTEXT));
@@ -212,7 +222,7 @@ pub(crate) fn check_subjects(
                 .ids
                 .ids_of_topic(&source_context, own_name);
             if let Some(why) =
-                registries.find_conflict(settings, (&source_context, &local_context), &ids)
+                registries.find_conflict(settings, &source_context, &local_context, &ids)
             {
                 return Err(MirrorError::Conflict(format!(
                     "topic {topic} is refused, and no link was created: {why} {IMPORT_ADVICE} create the link with --schema-context .NAME"
@@ -226,42 +236,57 @@ pub(crate) fn check_subjects(
 /// What one link on one node knows about the registry of a tenant.
 #[derive(Default)]
 struct TenantGuard {
-    /// When the issuer of its ids was last looked up.
+    /// When the issuer of the registry's ids was last looked up.
     looked_up: Option<Instant>,
-    /// When it was last read.
+    /// When the local registry was last read.
     refreshed: Option<Instant>,
     registries: Registries,
-    /// By topic. Each of these ids is in one of the registries, which bounds them.
-    accepted: BTreeMap<TopicId, (BTreeSet<i32>, Instant)>,
+    /// By local topic id.
+    accepted: BTreeMap<TopicId, AcceptedIds>,
 }
 
-/// See the module. The appenders of a link share it.
+/// The schema ids of one topic that need no new comparison until [`ACCEPTED_FOR`] has passed.
+struct AcceptedIds {
+    /// Each id is in one of the two registries, which bounds the size of the set.
+    ids: BTreeSet<i32>,
+    since: Instant,
+}
+
+/// A topic of this cluster.
+#[derive(Clone, Copy)]
+pub(crate) struct LocalTopic<'a> {
+    pub(crate) name: &'a str,
+    pub(crate) id: TopicId,
+}
+
+/// The guards of one link, by the name of their schemas topic. The link's appenders share them.
 #[derive(Default)]
 pub(crate) struct SchemaGuard(Mutex<BTreeMap<String, TenantGuard>>);
 
 impl SchemaGuard {
-    /// Checks batches of the topic with this name and this id here.
+    /// Checks the schema ids in batches that are about to be appended to `topic`.
     ///
     /// # Errors
-    /// `INVALID_RECORD` if they must not be copied. After any other error, try again.
+    /// `INVALID_RECORD` if the batches must not be copied. After any other error, try again.
     pub(crate) fn check(
         &self,
         link: &ActiveLink,
-        (local, source): (&mut Client, &mut SourceClient),
-        topic: (&str, TopicId),
+        local: &mut Client,
+        source: &mut SourceClient,
+        topic: LocalTopic<'_>,
         batches: &[u8],
     ) -> Result<()> {
-        if is_schemas_topic(topic.0) || link.settings.trusts_schema_ids() {
+        if is_schemas_topic(topic.name) || link.settings.trusts_schema_ids() {
             return Ok(());
         }
-        let name = schemas_topic_for(topic.0);
+        let name = schemas_topic_for(topic.name);
         let mut all = lock(&self.0);
         let guard = all.entry(name.clone()).or_default();
-        if guard.cached_issuer(link, local, (&name, topic.1))? == IdIssuer::Source {
+        if guard.cached_issuer(link, local, &name, topic.id)? == IdIssuer::Source {
             return Ok(());
         }
         drop(all);
-        // Without the lock, because it decompresses.
+        // The search decompresses the batches, so it runs without the lock.
         let mut ids = BTreeSet::new();
         each_schema_id(batches, |id| {
             if let SchemaId::Number(id @ 1..) = id {
@@ -273,16 +298,18 @@ impl SchemaGuard {
         }
         let mut all = lock(&self.0);
         let guard = all.entry(name).or_default();
-        guard.check_ids(&link.settings, (local, source), topic, ids)
+        guard.check_ids(&link.settings, local, source, topic, ids)
     }
 }
 
 impl TenantGuard {
+    /// Which cluster assigns the ids in `registry`. Each new look-up also expires old acceptances.
     fn cached_issuer(
         &mut self,
         link: &ActiveLink,
         local: &mut Client,
-        (registry, topic_id): (&str, TopicId),
+        registry: &str,
+        topic_id: TopicId,
     ) -> Result<IdIssuer> {
         if self
             .looked_up
@@ -293,20 +320,23 @@ impl TenantGuard {
             let source = topic.map(|it| &*it.source.cluster);
             self.registries.issuer = look_up_issuer(local, registry, source)?;
             self.looked_up = Some(Instant::now());
-            self.accepted.retain(|_, it| it.1.elapsed() < ACCEPTED_FOR);
+            self.accepted
+                .retain(|_, it| it.since.elapsed() < ACCEPTED_FOR);
         }
         Ok(self.registries.issuer)
     }
 
-    /// Only acceptances are remembered, so a topic that the user has mended goes on at once.
+    /// Compares the schemas of these ids in both registries. Only accepted ids are cached, so a
+    /// stopped topic can continue as soon as the user has fixed its context.
     fn check_ids(
         &mut self,
         settings: &LinkSettings,
-        (local, source): (&mut Client, &mut SourceClient),
-        (topic, topic_id): (&str, TopicId),
+        local: &mut Client,
+        source: &mut SourceClient,
+        topic: LocalTopic<'_>,
         mut ids: BTreeSet<i32>,
     ) -> Result<()> {
-        let name = schemas_topic_for(topic);
+        let name = schemas_topic_for(topic.name);
         let registries = &mut self.registries;
         if self
             .refreshed
@@ -315,27 +345,33 @@ impl TenantGuard {
             registries.own.catch_up(local, &name)?;
             self.refreshed = Some(Instant::now());
         }
-        let accepted = self.accepted.entry(topic_id);
-        let (accepted, _) = accepted.or_insert_with(|| (BTreeSet::new(), Instant::now()));
+        let accepted = self
+            .accepted
+            .entry(topic.id)
+            .or_insert_with(|| AcceptedIds {
+                ids: BTreeSet::new(),
+                since: Instant::now(),
+            });
         let may_clash = |id: i32| {
             registries.issuer == IdIssuer::ThirdCluster || registries.own.ids.has_anywhere(id)
         };
-        ids.retain(|id| may_clash(*id) && !accepted.contains(id));
+        ids.retain(|id| may_clash(*id) && !accepted.ids.contains(id));
         if ids.is_empty() {
             return Ok(());
         }
         registries.own.catch_up(local, &name)?;
-        // The source has each schema before a record names it, and the batches are fetched already.
+        // The source registers a schema before any record uses it. The batches are fetched already,
+        // so this read sees all their schemas.
         let source_context = source.request(|client| {
             registries.source.catch_up(client, &name)?;
-            context_of(client, topic)
+            context_of(client, topic.name)
         })?;
-        let local_context = context_of(local, topic)?;
-        let Some(why) = registries.find_conflict(settings, (&source_context, &local_context), &ids)
+        let local_context = context_of(local, topic.name)?;
+        let Some(why) = registries.find_conflict(settings, &source_context, &local_context, &ids)
         else {
             let both = [&registries.own.ids, &registries.source.ids];
             ids.retain(|id| both.iter().any(|registry| registry.has_anywhere(*id)));
-            accepted.append(&mut ids);
+            accepted.ids.append(&mut ids);
             return Ok(());
         };
         let why = format!(

@@ -14,7 +14,7 @@ use utoipa::ToSchema;
 
 use crate::error::{MirrorError, Result};
 
-/// TLS and the login for a source. It is never shown, so it has no `Debug`.
+/// The TLS settings and the credentials for a source. They are never shown, hence no `Debug`.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(default, deny_unknown_fields)]
 pub struct SourceSecurity {
@@ -24,7 +24,7 @@ pub struct SourceSecurity {
     pub ca_pem: Option<String>,
     /// The link's own certificate.
     pub certificate_pem: Option<String>,
-    /// Its key.
+    /// The private key of the link's certificate.
     #[schema(format = Password)]
     pub key_pem: Option<String>,
     /// `SCRAM-SHA-256` (the default with a user), `SCRAM-SHA-512`, `PLAIN`, `OAUTHBEARER`, or
@@ -45,8 +45,8 @@ pub struct SourceSecurity {
     pub service_name: Option<String>,
 }
 
-/// The secret of a link in the metadata. It names its source, so that nobody can send it to
-/// another host by changing the link's settings.
+/// The secret of a link in the metadata. The secret includes the source's address, so that nobody
+/// can send it to another host by changing the link's settings.
 #[derive(Serialize, Deserialize)]
 pub(crate) struct LinkSecret {
     pub(crate) source: String,
@@ -61,7 +61,7 @@ impl SourceSecurity {
             || self.key_pem.is_some()
     }
 
-    /// What a client needs.
+    /// Checks the fields, and converts them for a client.
     pub(crate) fn client_security(&self) -> Result<Security> {
         let mut security = Security::default();
         security.login = self.login().map_err(MirrorError::Invalid)?;
@@ -87,7 +87,7 @@ impl SourceSecurity {
         .map_err(|error| error.to_string())
     }
 
-    /// A link brings its keys. It never uses the tickets or the files of a node.
+    /// A link has its own keytab, and never uses the tickets or the files of a node.
     fn kerberos_login(&self) -> Result<Login, String> {
         let text = self
             .keytab_base64
@@ -129,7 +129,7 @@ impl SourceSecurity {
         }))
     }
 
-    /// What may be shown of it. `None` if it secures nothing.
+    /// A description without any secret. `None` if there is neither TLS nor a login.
     pub(crate) fn summary(&self) -> Option<String> {
         let tls = self.has_tls().then(|| match self.certificate_pem {
             Some(_) => "TLS with a certificate".to_owned(),

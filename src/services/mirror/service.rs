@@ -15,21 +15,22 @@ use crate::link::{ActiveLink, LocalClient, spawn};
 use crate::options::{LinkOptions, latest_mirrors, topics_of_link};
 use crate::{follow, pull};
 
-/// How often a node with links asks for changes.
+/// How often a node with links asks its broker for changes of the metadata.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// The command that began a switch completes it. The service steps in after this time.
+/// The command that began a switch normally completes it. After this time, the service does.
 const SETTLE_AFTER: Duration = Duration::from_secs(2);
 
-/// The mirror service of one node. Without links it has one sleeping thread. Dropping it ends all.
+/// The mirror service of one node. Without links, the service is one sleeping thread. Dropping the
+/// service ends all its threads.
 pub struct MirrorService {
     _thread: ServiceThread,
 }
 
 impl MirrorService {
-    /// Starts the thread. The node need not serve yet.
+    /// Starts the supervisor's thread. The node need not serve requests yet.
     ///
     /// # Errors
-    /// Why the system refuses the thread.
+    /// If the operating system refuses to start the thread.
     pub fn start(
         entry: Arc<dyn Entry>,
         links_changed: Arc<Doorbell>,
@@ -56,24 +57,29 @@ impl MirrorService {
     }
 }
 
+/// Keeps one [`ActiveLink`] running for each link in the metadata.
 struct Supervisor {
     entry: Arc<dyn Entry>,
     local: LocalClient,
     metrics: Registry,
+    /// The links and their topics at the last change of the metadata.
     mirrors: Option<Mirrors>,
     links: BTreeMap<String, Arc<ActiveLink>>,
+    /// Whether a thread runs [`settle_topics`]. At most one does.
     is_settling: Arc<AtomicBool>,
 }
 
 impl Drop for Supervisor {
     fn drop(&mut self) {
-        self.links.values().for_each(|link| link.shut_down());
+        for link in self.links.values() {
+            link.shut_down();
+        }
     }
 }
 
 impl Supervisor {
-    /// Runs while the cluster has links. They keep their positions in their topics, so a new start
-    /// loses nothing.
+    /// Runs while the cluster has links, and fails after a panic on a link's thread. A restart
+    /// loses nothing, because each mirror continues at the end of its own log.
     fn run(mut self, service: &Service, stop: &StopSignal) -> Result<(), String> {
         let panics = service.panics();
         while self.entry.has_mirror_links() && stop.sleep(POLL_INTERVAL) {
@@ -87,8 +93,11 @@ impl Supervisor {
         Ok(())
     }
 
+    /// Starts, restarts and stops links to match the metadata, and updates their metrics.
     fn reconcile_links(&mut self) -> Result<()> {
-        self.links.values().for_each(|link| link.update_metrics());
+        for link in self.links.values() {
+            link.update_metrics();
+        }
         let query = MirrorQuery {
             with_secrets: true,
             known_index: self.mirrors.as_ref().map(|known| known.index),
@@ -122,12 +131,16 @@ impl Supervisor {
                 }
                 is_settling.store(false, Ordering::Relaxed);
             });
-            started.inspect_err(|_| self.is_settling.store(false, Ordering::Relaxed))?;
+            if let Err(error) = started {
+                self.is_settling.store(false, Ordering::Relaxed);
+                return Err(error);
+            }
         }
         Ok(())
     }
 
-    /// Keeps a link running, or starts it with its new settings.
+    /// Starts a link, or restarts it if its settings have changed. A link that has ended runs only
+    /// while it has a job.
     fn reconcile_link(&mut self, link: &MirrorLink, mirrors: &Mirrors) -> Result<()> {
         let options = LinkOptions::from_link(link);
         let mut running = self.links.get(&link.name).cloned();
@@ -156,18 +169,20 @@ impl Supervisor {
 
     fn start_link(&self, link: &MirrorLink, options: &LinkOptions) -> Result<Arc<ActiveLink>> {
         let metrics = MirrorMetrics::new(&self.metrics, &link.name);
-        let active = Arc::new(ActiveLink::new(link, options, (&self.entry, metrics))?);
+        let active = Arc::new(ActiveLink::new(link, options, &self.entry, metrics)?);
         let pulled = Arc::clone(&active);
         let followed = Arc::clone(&active);
         let dispatcher = spawn("mirror-link", move || pull::dispatch(&pulled))?;
         active.dispatcher.get_or_init(|| dispatcher);
-        spawn("mirror-follow", move || follow::run(&followed))
-            .inspect_err(|_| active.shut_down())?;
+        if let Err(error) = spawn("mirror-follow", move || follow::run(&followed)) {
+            active.shut_down();
+            return Err(error);
+        }
         Ok(active)
     }
 }
 
-/// The topics whose switch or cut was begun, or whose link has ended before they switched.
+/// The topics in the middle of a switch or a truncation, and the mirrors of links that have ended.
 fn unsettled_topics(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
     let of_link = |link: &MirrorLink| {
         let has_ended = LinkOptions::from_link(link).is_ok_and(|options| options.ending.is_some());
@@ -178,7 +193,7 @@ fn unsettled_topics(mirrors: &Mirrors) -> Vec<&MirroredTopic> {
     mirrors.links.iter().flat_map(of_link).collect()
 }
 
-/// Completes what a command began before it crashed.
+/// Completes the switches and truncations that a command began before it crashed.
 fn settle_topics(local: &mut LocalClient) -> Result<()> {
     let client = local.client()?;
     let mirrors = latest_mirrors(client, false)?;
@@ -208,7 +223,7 @@ mod tests {
 
     use super::*;
 
-    /// Its first connection panics on the caller's thread, and its second on a further thread.
+    /// The first connection panics on the caller's thread, and the second on another thread.
     #[derive(Debug)]
     struct FaultyNode(AtomicU32, Sender<()>);
 

@@ -67,10 +67,11 @@ impl LinkSettings {
         }
     }
 
-    /// Chooses which ACLs follow. What is `None` stays, as far as the other allows.
+    /// Sets `acls` and `all_acls`. An argument that is `None` keeps its setting, unless the other
+    /// argument contradicts that.
     ///
     /// # Errors
-    /// If all are to follow, and none.
+    /// If `all` is true and `acls` is false.
     pub fn choose_acls(&mut self, acls: Option<bool>, all: Option<bool>) -> Result<()> {
         if (acls, all) == (Some(false), Some(true)) {
             let message = "a link cannot copy all ACLs and no ACLs; choose one";
@@ -81,7 +82,7 @@ impl LinkSettings {
         Ok(())
     }
 
-    /// A note for each topic that the link names and its source does not list.
+    /// A note for each topic that the link names literally, and that the source does not list.
     pub(crate) fn unlisted_topic_notes(&self, source: &ClusterView) -> Vec<String> {
         let names = unmatched_names(&self.topics, source.topics.iter().map(|it| &*it.name));
         names
@@ -92,7 +93,7 @@ impl LinkSettings {
             .collect()
     }
 
-    /// The `schema.context` that new topics get, if not that of their source.
+    /// The `schema.context` for new mirrors. `None` if they take that of their source topics.
     pub(crate) fn schema_context_override(&self) -> Option<&str> {
         Some(&*self.schema_context).filter(|context| !context.is_empty())
     }
@@ -107,7 +108,7 @@ impl LinkSettings {
             && !Pattern::new("exclude", &self.exclude).is_ok_and(|it| it.matches(SCHEMAS_TOPIC))
     }
 
-    /// The kinds of state that such a link leaves, each with the reason.
+    /// The kinds of state that a link with these settings does not copy, each with the reason.
     pub fn not_carried(&self) -> Vec<String> {
         let absence = |kind: &StateKind| {
             kind.absence(match kind {
@@ -129,7 +130,7 @@ impl LinkSettings {
     /// Checks the settings and the name of a link, without a cluster.
     ///
     /// # Errors
-    /// What is wrong.
+    /// If the name, the source's address, the rate, the context or a pattern is invalid.
     pub fn check(&self, name: &str) -> Result<()> {
         check_name(name)?;
         self.selection().map(drop)
@@ -171,7 +172,7 @@ impl LinkSettings {
             tenants: Pattern::new("tenants", &self.tenants)?,
             named: scopes(&self.topics)
                 .into_iter()
-                .map(|(scope, _)| scope)
+                .map(|expression| expression.scope)
                 .filter(|scope| !scope.contains(""))
                 .collect(),
         })
@@ -185,12 +186,13 @@ pub(crate) struct LinkSelection {
     exclude: Pattern,
     pub(crate) groups: Pattern,
     pub(crate) tenants: Pattern,
-    /// What `topics` spells out, at least by its first letter.
+    /// The literal names and the non-empty prefixes in `topics`. `.*` spells out nothing.
     named: Vec<Scope>,
     schemas: bool,
 }
 
 impl LinkSelection {
+    /// Whether the link copies this topic.
     pub(crate) fn has_topic(&self, name: &str) -> bool {
         self.matches(name)
             && !is_cluster_internal(name)
@@ -206,11 +208,13 @@ impl LinkSelection {
         is_matched && !self.exclude.matches(name)
     }
 
+    /// Whether `topics` names this topic literally, or by a non-empty prefix.
     pub(crate) fn spells_out(&self, name: &str) -> bool {
         self.named.iter().any(|scope| scope.contains(name))
     }
 
-    /// Why a topic is left out although the patterns match it, unless nobody would expect it.
+    /// Why a topic is left out although the patterns match it. `None` for an internal topic that
+    /// only a wildcard matches, because nobody expects a copy of that.
     pub(crate) fn reason_left_out(&self, name: &str) -> Option<&'static str> {
         if !self.matches(name) || self.has_topic(name) {
             None
@@ -229,7 +233,7 @@ pub(crate) fn is_cluster_internal(name: &str) -> bool {
         || InternalTopic::named(name).is_some_and(|one| one != InternalTopic::SCHEMAS)
 }
 
-/// Whether the topic has the schemas of the cluster or of a tenant.
+/// Whether this is `_schemas`, of the default tenant or of another.
 pub(crate) fn is_schemas_topic(name: &str) -> bool {
     InternalTopic::named(name) == Some(InternalTopic::SCHEMAS)
 }
@@ -238,7 +242,7 @@ pub(crate) fn tenant_of(name: &str) -> Option<&str> {
     split(name).map(|(id, _)| id)
 }
 
-/// Whether the records of a topic may name the schemas in this other one.
+/// Whether the records of `topic` may use the schemas in the topic `schemas`.
 pub(crate) fn may_use_schemas(topic: &str, schemas: &str) -> bool {
     tenant_of(topic) == tenant_of(schemas)
         && topic != schemas
@@ -246,7 +250,7 @@ pub(crate) fn may_use_schemas(topic: &str, schemas: &str) -> bool {
         && !topic.starts_with("__")
 }
 
-/// A name goes into metrics, paths and the keys of the status topic.
+/// A link's name is restricted, because it goes into metrics, paths and keys of the status topic.
 pub(crate) fn check_name(name: &str) -> Result<()> {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".-_".contains(letter);
     let begins_well = name.starts_with(|letter: char| letter.is_ascii_alphanumeric());

@@ -23,7 +23,8 @@ const BREAKER: BreakerSettings = BreakerSettings {
     call: CONNECT_TIMEOUT,
 };
 
-/// How the service and the commands connect to any cluster.
+/// The client settings for both clusters. With `sees_tenants`, the client asks to see the topics of
+/// all tenants.
 pub(crate) fn client_config(sees_tenants: bool) -> ClientConfig {
     let mut config = ClientConfig {
         client_id: if sees_tenants {
@@ -60,12 +61,13 @@ pub(crate) fn connect(settings: &LinkSettings, security: &Security) -> Result<Cl
     })
 }
 
-/// One thread's way to the source.
+/// One thread's client of the source. Connects at its first request, and again after a failure.
 pub(crate) struct SourceClient {
     settings: LinkSettings,
     security: Security,
     client: Option<Client>,
     breaker: Breaker,
+    /// The zero of the breaker's clock.
     began: Instant,
     metrics: MirrorMetrics,
     last_failure: String,
@@ -87,7 +89,8 @@ impl SourceClient {
         }
     }
 
-    /// Runs requests. While the breaker is open, it repeats the last failure at once.
+    /// Runs `requests`, and counts any error as a failure of the source. While the circuit breaker
+    /// is open, sends nothing and returns the last failure again.
     pub(crate) fn request<T>(
         &mut self,
         requests: impl FnOnce(&mut Client) -> Result<T>,
@@ -95,24 +98,25 @@ impl SourceClient {
         if !self.breaker.admits(BREAKER, self.began.elapsed()) {
             return Err(MirrorError::Conflict(self.last_failure.clone()));
         }
-        let client = self
-            .client
-            .take()
-            .map_or_else(|| connect(&self.settings, &self.security), Ok);
+        let client = match self.client.take() {
+            Some(client) => Ok(client),
+            None => connect(&self.settings, &self.security),
+        };
         let outcome = client.and_then(|client| requests(self.client.insert(client)));
         match &outcome {
             Ok(_) => self.breaker.succeeded(BREAKER),
             Err(error) => {
                 self.breaker.failed(BREAKER, self.began.elapsed());
                 self.metrics.failures.increment(1);
-                (self.client, self.last_failure) = (None, error.to_string());
+                self.client = None;
+                self.last_failure = error.to_string();
             }
         }
         outcome
     }
 
-    /// The client of the last requests, for more whose failure does not mean that the source is
-    /// down.
+    /// The connected client, for requests whose errors must not count as failures of the source.
+    /// Fails unless the last [`SourceClient::request`] has succeeded.
     pub(crate) fn client(&mut self) -> Result<&mut Client> {
         let failed = || MirrorError::Conflict(self.last_failure.clone());
         self.client.as_mut().ok_or_else(failed)

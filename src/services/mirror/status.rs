@@ -1,5 +1,8 @@
-//! What the cluster last saw of a link. It is the newest record with the link's name in a compacted
-//! topic, so that every client and the next node to follow the link can read it.
+//! What the service last observed of a link.
+//!
+//! The status is the newest record with the link's name as its key, in the compacted topic
+//! `_mirrors`. So every client can read it, and so can the next node to follow the link. The names
+//! of the fields are part of the stored format.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -26,10 +29,11 @@ pub(crate) const STATUS_TOPIC: &str = InternalTopic::MIRRORS.name();
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct LinkStatus {
-    /// That of the link's options.
+    /// The link's creation time, which distinguishes it from an earlier link of the same name.
     pub(crate) created_ms: i64,
-    /// The link's revision when this was seen.
+    /// The link's revision in the round that wrote this status.
     pub(crate) revision: i64,
+    /// When that round began.
     pub(crate) checked_ms: i64,
     pub(crate) is_source_down: bool,
     /// Why the link does not advance.
@@ -39,21 +43,23 @@ pub(crate) struct LinkStatus {
     pub(crate) topics: BTreeMap<String, TopicStatus>,
     /// The job that runs, or the last one.
     pub(crate) job: Option<JobStatus>,
-    /// The groups that may have written what the mirror lacks, and when their offsets were read.
+    /// The groups that may have written records which the mirror lacks, each with the time when its
+    /// offsets were last copied.
     pub(crate) groups_ahead: BTreeMap<String, i64>,
-    /// The source's address, and the id of the cluster there. From cluster version 4 on.
+    /// The source's address and its cluster id, stored as a JSON array. From cluster version 4 on.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<(String, String)>,
     /// The last whole cut. Both clusters need version 6 for one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) cut: Option<LinkCut>,
-    /// The newest cut, if it was not whole yet. It may be by the time of a failover.
+    /// The newest cut, if it was not whole yet. It may have become whole by the time of a failover.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) next_cut: Option<LinkCut>,
 }
 
 impl LinkStatus {
-    /// The time to which a failover would take back the transactions of a topic, if it has any.
+    /// The time of the cut that a failover would rewind a topic to. `None` if the topic has no
+    /// transactions, or is in no whole cut.
     pub(crate) fn rewind_time_ms(&self, topic: &MirroredTopic) -> Option<i64> {
         let whole = self
             .cut
@@ -64,6 +70,7 @@ impl LinkStatus {
     }
 }
 
+/// The state of one mirror. The maps and sets are by partition index.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct TopicStatus {
@@ -74,33 +81,35 @@ pub(crate) struct TopicStatus {
     pub(crate) lag_records: i64,
     /// The mirror has all that the source had at this time.
     pub(crate) reached_ms: i64,
-    /// The id of the topic here. A topic that is copied anew has another.
+    /// The local topic id. A topic that is deleted and copied again has another id.
     pub(crate) id: String,
-    /// The partitions without a record here that were seen to begin at offset 0 at the source.
+    /// The partitions that are empty here and began at offset 0 at the source. Their copy must
+    /// begin at offset 0 too.
     pub(crate) awaited: BTreeSet<i32>,
-    /// Why it has stopped. A switch removes that from the metadata.
+    /// Why the topic has stopped. A switch removes the reason from the metadata.
     pub(crate) stop: Option<String>,
-    /// The partitions that have never caught up. This and the rest need cluster version 4.
+    /// The partitions that have never caught up. The fields from here on need cluster version 4.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) first_copies: BTreeSet<i32>,
-    /// What those have skipped.
+    /// The offsets that first copies have skipped.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) skipped: BTreeMap<i32, Range<i64>>,
-    /// The offsets at the front that the source still has, and the mirror no longer.
+    /// The old offsets that the source still has, and the mirror no longer has.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) removed: BTreeMap<i32, Range<i64>>,
-    /// The source's ends at the last time up to which the link has all its partitions.
+    /// The source's ends at the last time up to which the link has copied all its partitions.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) whole_ends: BTreeMap<i32, i64>,
-    /// Whether the mirror has never had all of the topic. `reached_ms` is then only its beginning.
+    /// Whether the topic has never caught up. `reached_ms` is then only the time when it began.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_first_copy: bool,
 }
 
-/// What the first copy of a partition has skipped. Its leader stores this before it goes on.
+/// What the first copy of a partition has skipped. The partition's leader stores this in the status
+/// topic before it skips, and the link's follower copies it into the status.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct SkippedOffsets {
-    /// The id of the topic here.
+    /// The local topic id.
     pub(crate) id: String,
     pub(crate) offsets: Range<i64>,
 }
@@ -117,22 +126,22 @@ impl SkippedOffsets {
     }
 }
 
-/// How far a job is.
+/// The progress or the result of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct JobStatus {
-    /// Its number.
+    /// The job's id.
     pub id: i64,
-    /// What it does.
+    /// What the job does.
     pub kind: JobKind,
-    /// Whether it has ended, and how.
+    /// Whether the job has ended, and how.
     pub state: JobState,
-    /// What it waits for, or its result.
+    /// What the job waits for, or its result.
     pub message: String,
     /// What an operator should know besides.
     pub notes: Vec<String>,
     /// The result of `verify` for each topic.
     pub topics: Vec<TopicVerdict>,
-    /// When it has ended, in milliseconds since 1970. Its result is of that time.
+    /// When the job ended, in milliseconds since 1970. The result describes that time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended_ms: Option<i64>,
 }
@@ -155,26 +164,26 @@ impl JobStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 #[serde(rename_all = "snake_case")]
 pub enum JobState {
-    /// It works or waits.
+    /// The job works or waits.
     Running,
-    /// It has succeeded.
+    /// The job has succeeded.
     Done,
-    /// It has failed, or has found a difference.
+    /// The job has failed, or has found a difference.
     Failed,
 }
 
-/// How both sides of a topic compare.
+/// The result of comparing a mirror with its source topic.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize, ToSchema)]
 pub struct TopicVerdict {
-    /// Its name.
+    /// The topic's name.
     pub name: String,
     /// `batches`, or `keys` for a compacted topic.
     pub unit: String,
-    /// How many of them were compared.
+    /// How many batches or keys were compared.
     pub compared: u64,
-    /// Their hash at the source.
+    /// The hash of the compared batches or keys at the source.
     pub source_hash: String,
-    /// Their hash in the mirror.
+    /// The hash of the compared batches or keys in the mirror.
     pub mirror_hash: String,
     /// The first difference.
     pub difference: Option<String>,
@@ -187,8 +196,8 @@ fn status_partition() -> TopicPartition {
     TopicPartition::new(STATUS_TOPIC, 0)
 }
 
-/// Whether the node of an in-process client leads the topic, and so follows all links. Creates the
-/// topic if there is none.
+/// Whether the node of an in-process client leads the status topic, and so follows all links.
+/// Creates the topic if it does not exist.
 pub(crate) fn leads_status_topic(client: &mut Client) -> Result<bool> {
     if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
         let configs = [
@@ -211,7 +220,7 @@ pub(crate) fn leads_status_topic(client: &mut Client) -> Result<bool> {
     Ok(range.whole().is_ok())
 }
 
-/// The newest value of a key.
+/// The newest value of a key in the status topic. `None` if there is none, or it cannot be parsed.
 pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Result<Option<T>> {
     if client.metadata(Some(&[STATUS_TOPIC]))?.topics.is_empty() {
         return Ok(None);
@@ -222,7 +231,7 @@ pub(crate) fn read<T: DeserializeOwned>(client: &mut Client, key: &str) -> Resul
     Ok(found.and_then(|record| serde_json::from_slice(&record.value?).ok()))
 }
 
-/// Whether the user may not read the topic. It then looks as if no link had a status yet.
+/// Whether the user may not read the status topic. To such a user, no link seems to have a status.
 pub(crate) fn is_read_denied(client: &mut Client) -> bool {
     let decision = client.check_right(RightQuery {
         operation: AclOperation::Read,
@@ -234,7 +243,7 @@ pub(crate) fn is_read_denied(client: &mut Client) -> bool {
     decision.is_ok_and(|it| !it.is_allowed)
 }
 
-/// The status of the link that was created at this time.
+/// The status of a link. Ignores the status of an earlier link of the same name.
 pub(crate) fn read_link_status(
     client: &mut Client,
     name: &str,
@@ -243,6 +252,7 @@ pub(crate) fn read_link_status(
     Ok(read::<LinkStatus>(client, name)?.filter(|status| status.created_ms == created_ms))
 }
 
+/// Stores a value as JSON in the status topic, and waits for all in-sync replicas.
 pub(crate) fn write(client: &mut Client, key: &str, value: &impl Serialize) -> Result<()> {
     let mut batch = BatchBuilder::new(Codec::Lz4);
     batch.push(&NewRecord {

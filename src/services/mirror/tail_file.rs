@@ -13,7 +13,8 @@ use streambus_proto::records::Record;
 /// Turns a saved record into its line of the file.
 pub type RecordLine = fn(&TopicPartition, &Record<'_>) -> serde_json::Value;
 
-/// It is created with its first line, and gets its name once it is durable.
+/// A file of JSON lines. The first line creates it under a temporary name, and
+/// [`TailFile::publish`] gives it its final name once it is durable.
 pub(crate) struct TailFile<'a> {
     folder: &'a Path,
     path: PathBuf,
@@ -22,7 +23,8 @@ pub(crate) struct TailFile<'a> {
 }
 
 impl<'a> TailFile<'a> {
-    /// The same tail gets the same name, and another tail never replaces it.
+    /// The file's name has a hash of `tail`. So a repeated run writes the same file, and a run with
+    /// other offsets never replaces that file.
     pub(crate) fn new(folder: &'a Path, topic: &str, tail: impl Hash) -> TailFile<'a> {
         let mut hasher = DefaultHasher::new();
         tail.hash(&mut hasher);
@@ -59,13 +61,14 @@ impl<'a> TailFile<'a> {
         writeln!(out, "{line}")
     }
 
-    /// Makes the file durable under its name, if it has a line.
+    /// Syncs the file and gives it its final name. Does nothing if no line was written.
     pub(crate) fn publish(self) -> io::Result<()> {
         let Some(out) = self.out else {
             return Ok(());
         };
         out.into_inner()?.sync_all()?;
-        // An earlier run may have saved records that retention or compaction has removed since.
+        // An earlier run may have saved records that retention or compaction has removed since. So
+        // the larger file stays.
         let bytes = self.partial.metadata()?.len();
         let earlier = self.path.metadata();
         if earlier.is_ok_and(|earlier| earlier.len() > bytes) {
@@ -73,7 +76,7 @@ impl<'a> TailFile<'a> {
         } else {
             std::fs::rename(&self.partial, &self.path)?;
         }
-        // The folder may be new too.
+        // The folder may be new too, so its parent is synced as well.
         let folder = self.folder.canonicalize()?;
         folder
             .ancestors()

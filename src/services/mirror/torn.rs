@@ -1,9 +1,10 @@
-//! Finds the transactions that a failover may tear, and the positions that may be ahead.
+//! Finds the transactions that a failover may **tear**: leave committed in only some of their
+//! partitions. Also finds the topics whose stored positions may be ahead of other topics.
 //!
-//! Partitions lag unevenly. One may have a commit of which another has no record yet, and so
-//! nothing to abort. A marker does not name its other partitions. So each commit is at risk that is
-//! newer than the last time up to which the link has everything. Among the topics of a whole cut,
-//! only a commit after that cut is.
+//! Partitions lag unevenly. One may have the commit marker of a transaction, while another has no
+//! record of it yet, and so has nothing to abort. A marker does not name the other partitions. So
+//! a commit is at risk if it is newer than the last time up to which the link has copied all
+//! partitions. Among the topics of a whole cut, only a commit after that cut is at risk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -23,9 +24,9 @@ use crate::failover::SwitchReport;
 use crate::settings::{is_schemas_topic, tenant_of};
 use crate::status::LinkStatus;
 
-/// The search delays only the report: the topics are writable before it.
+/// The search delays only the report, because the topics are writable before it begins.
 const SEARCH_TIME: Duration = Duration::from_secs(10);
-/// The newest offsets of a partition that are searched, so that a long one leaves time for others.
+/// Only this many of a partition's newest offsets are searched, to leave time for the others.
 const OFFSETS_MAX: i64 = 200_000;
 const PRODUCERS_MAX: usize = 1_000;
 /// The most names in one note.
@@ -34,7 +35,7 @@ const NAMES_SHOWN_MAX: usize = 10;
 /// A producer whose last transactions may be committed in only some of their partitions.
 #[derive(Debug, Clone, Serialize)]
 pub struct ProducerAtRisk {
-    /// Its id at the source.
+    /// The producer's id at the source.
     pub producer_id: i64,
     /// Where these transactions are committed.
     pub committed: Vec<CommitsAtRisk>,
@@ -47,25 +48,26 @@ pub struct CommitsAtRisk {
     pub topic: String,
     /// The partition.
     pub partition: i32,
-    /// The offset of the first one's marker.
+    /// The offset of the first commit marker at risk.
     pub first_marker: i64,
-    /// Their number.
+    /// The number of commit markers at risk.
     pub count: u32,
 }
 
-/// The end of one mirrored partition.
+/// What is known about the end of one mirrored partition.
 struct LogEnd {
     partition: TopicPartition,
-    /// The records that are newer than the last time up to which the link has everything.
+    /// The local offsets that are newer than the last time up to which the link has copied all
+    /// partitions.
     recent: Range<i64>,
     /// The source's end, as last heard.
     source_end: Option<i64>,
     /// Where the failover's cut ends, if it has the topic.
     cut: Option<i64>,
-    /// Whether that cut has transactions in the partition.
+    /// Whether the cut has transactions in this partition.
     is_transactional: bool,
     log_start: i64,
-    /// Whether the mirror has never had all of its topic, so that it may lack records of any age.
+    /// Whether the topic has never caught up, so that it may lack records of any age.
     is_first_copy: bool,
 }
 
@@ -75,8 +77,14 @@ impl LogEnd {
             .is_none_or(|source_end| self.recent.end < source_end)
     }
 
-    /// The records that may belong with some that another partition lacks. `lagging` counts the
-    /// partitions of its tenant that lag.
+    /// The offsets whose records may belong with records that another partition lacks. `lagging` is
+    /// the number of the tenant's partitions that lag, including this one.
+    ///
+    /// For example, `recent` is 10..20, and the source's end was last heard as 17:
+    ///
+    /// 1. If another partition lags, all of 10..20 is at risk.
+    /// 2. Otherwise all partitions have what the source had when it was last heard. Only 17..20 is
+    ///    newer than that, and at risk.
     fn records_at_risk(&self, lagging: usize) -> Range<i64> {
         let Range { start, end } = self.recent;
         if lagging > usize::from(self.lags()) {
@@ -87,7 +95,7 @@ impl LogEnd {
         }
     }
 
-    /// Where commits may be torn, given all partitions of its tenant that lag.
+    /// The offsets at which a commit may be torn. `lagging` has the tenant's partitions that lag.
     fn commits_at_risk(&self, lagging: &[&&LogEnd]) -> Range<i64> {
         let Range { start, end } = self.recent;
         let lacks_old_records = |other: &&&LogEnd| {
@@ -100,7 +108,7 @@ impl LogEnd {
             None => self.records_at_risk(lagging.len()),
             Some(cut) if lagging.iter().any(|it| it.cut.is_none()) => start.min(cut)..end,
             Some(cut) if self.is_transactional => cut..end,
-            // Its first transaction may have come after the cut.
+            // The partition's first transaction may have come after the cut.
             Some(cut) => cut.max(self.records_at_risk(lagging.len()).start)..end,
         }
     }
@@ -108,46 +116,49 @@ impl LogEnd {
 
 #[derive(Default)]
 struct RiskSearch {
+    /// By producer id.
     commits: BTreeMap<i64, Vec<CommitsAtRisk>>,
+    /// The partitions whose search is incomplete.
     unsearched: Vec<TopicPartition>,
 }
 
 impl RiskSearch {
-    /// The ends of these topics. A partition that only the source has is an empty one.
+    /// The log ends of these topics. A partition that only the source has counts as empty.
     fn collect_log_ends(
         &mut self,
         client: &mut Client,
-        (status, cut): (&LinkStatus, Option<&LinkCut>),
+        status: &LinkStatus,
+        cut: Option<&LinkCut>,
         topics: &[&MirroredTopic],
         report: &SwitchReport,
     ) -> Vec<LogEnd> {
-        let own = topics.iter().flat_map(|topic| {
+        let partitions = topics.iter().flat_map(|topic| {
             (0..topic.partition_count).map(|index| TopicPartition::new(&*topic.name, index))
         });
-        let own: Vec<_> = own.collect();
+        let partitions: Vec<_> = partitions.collect();
         let (ranges, _) = client
             .with_patience(SEARCH_TIME, |client| {
-                client.log_ranges(&own, Isolation::ReadUncommitted)
+                client.log_ranges(&partitions, Isolation::ReadUncommitted)
             })
             .partial();
         self.unsearched
-            .extend(own.into_iter().filter(|it| !ranges.contains_key(it)));
+            .extend(partitions.into_iter().filter(|it| !ranges.contains_key(it)));
         let rewound = report.partitions.iter().filter(|it| it.rewound > 0);
         let rewound: BTreeMap<_, _> = rewound
             .map(|it| ((&*it.topic, it.partition), Offset(it.offset)))
             .inserted();
         let mut ends = Vec::new();
         for topic in topics {
-            let known = status.topics.get(&topic.name).cloned().unwrap_or_default();
+            let topic_status = status.topics.get(&topic.name).cloned().unwrap_or_default();
             let forks = topic.forks.iter().filter(|_| !topic.state.is_mirror());
             let forks: BTreeMap<_, _> = forks.map(|it| (it.partition, it.offset)).inserted();
             let cut = cut.and_then(|cut| cut.topic_cut(topic));
-            let cut = cut.filter(|_| known.stop.is_none());
-            let more = known.source_ends.range(topic.partition_count..);
-            for index in (0..topic.partition_count).chain(more.map(|(index, _)| *index)) {
+            let cut = cut.filter(|_| topic_status.stop.is_none());
+            let source_only = topic_status.source_ends.range(topic.partition_count..);
+            for index in (0..topic.partition_count).chain(source_only.map(|(index, _)| *index)) {
                 let partition = TopicPartition::new(&*topic.name, index);
                 let log = ranges.get(&partition).cloned().unwrap_or_default();
-                let whole = known.whole_ends.get(&index).copied().unwrap_or(0);
+                let whole = topic_status.whole_ends.get(&index).copied().unwrap_or(0);
                 let end = rewound.get(&(&*topic.name, index)).or(forks.get(&index));
                 ends.push(LogEnd {
                     partition,
@@ -155,23 +166,24 @@ impl RiskSearch {
                     cut: cut.map(|cut| cut.end(index).max(log.start).0),
                     is_transactional: cut.is_some_and(|it| it.transactional.contains_key(&index)),
                     log_start: log.start.0,
-                    is_first_copy: known.is_first_copy,
-                    source_end: known
+                    is_first_copy: topic_status.is_first_copy,
+                    source_end: topic_status
                         .source_ends
                         .get(&index)
                         .copied()
-                        .filter(|_| known.stop.is_none()),
+                        .filter(|_| topic_status.stop.is_none()),
                 });
             }
         }
         ends
     }
 
-    /// Notes the commits in a range. Returns whether it has seen all of them.
+    /// Records the commit markers in a range. Returns whether it has read the whole range.
     fn search_commits(
         &mut self,
         client: &mut Client,
-        (partition, range): (&TopicPartition, Range<i64>),
+        partition: &TopicPartition,
+        range: Range<i64>,
         deadline: Instant,
     ) -> bool {
         let from = range.start.max(range.end - OFFSETS_MAX);
@@ -239,6 +251,7 @@ impl RiskSearch {
     }
 }
 
+/// The first few names with commas between them, and the number of the others.
 pub(crate) fn abbreviated_list(names: impl ExactSizeIterator<Item = impl ToString>) -> String {
     let more = names.len().saturating_sub(NAMES_SHOWN_MAX);
     let shown = names.take(NAMES_SHOWN_MAX).map(|name| name.to_string());
@@ -248,14 +261,15 @@ pub(crate) fn abbreviated_list(names: impl ExactSizeIterator<Item = impl ToStrin
     all.join(", ")
 }
 
-/// Adds the risks in these topics of a link to the report of a failover.
+/// Searches these topics of a link for commits at risk, and adds them to a failover's report.
 pub(crate) fn add_risks_to_report(
     client: &mut Client,
-    (status, cut): (&LinkStatus, Option<&LinkCut>),
+    status: &LinkStatus,
+    cut: Option<&LinkCut>,
     mut topics: Vec<&MirroredTopic>,
     report: &mut SwitchReport,
 ) {
-    // The status forgets the topics of an earlier switch.
+    // A topic that the status no longer has was switched earlier, and is no part of this failover.
     topics.retain(|it| {
         !is_schemas_topic(&it.name)
             && (it.state.is_mirror()
@@ -263,7 +277,7 @@ pub(crate) fn add_risks_to_report(
                 || status.topics.contains_key(&it.name))
     });
     let mut search = RiskSearch::default();
-    let ends = search.collect_log_ends(client, (status, cut), &topics, report);
+    let ends = search.collect_log_ends(client, status, cut, &topics, report);
     // No transaction reaches across tenants.
     let mut by_tenant: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for end in &ends {
@@ -274,12 +288,14 @@ pub(crate) fn add_risks_to_report(
     }
     let deadline = Instant::now() + SEARCH_TIME;
     let mut ahead = BTreeSet::new();
-    for own in by_tenant.values().filter(|own| own.len() > 1) {
-        let lagging: Vec<_> = own.iter().filter(|end| end.lags()).collect();
-        for end in own {
+    for tenant_ends in by_tenant
+        .values()
+        .filter(|tenant_ends| tenant_ends.len() > 1)
+    {
+        let lagging: Vec<_> = tenant_ends.iter().filter(|end| end.lags()).collect();
+        for end in tenant_ends {
             let range = end.commits_at_risk(&lagging);
-            if !range.is_empty()
-                && !search.search_commits(client, (&end.partition, range), deadline)
+            if !range.is_empty() && !search.search_commits(client, &end.partition, range, deadline)
             {
                 search.unsearched.push(end.partition.clone());
             }
@@ -313,7 +329,8 @@ pub(crate) fn add_risks_to_report(
         .extend(positions_ahead_note(client, Vec::from_iter(ahead)));
 }
 
-/// A connector keeps its position in a compacted topic, also without transactions.
+/// A warning about the compacted ones among these topics. A connector keeps its position in a
+/// compacted topic, even if it uses no transactions.
 fn positions_ahead_note(client: &mut Client, mut topics: Vec<&str>) -> Option<String> {
     if let Ok(found) =
         client.impatiently(|client| client.gather_configs(ConfigOwner::Topic, &topics, None))

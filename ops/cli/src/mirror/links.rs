@@ -252,7 +252,7 @@ impl CreateLink {
         }
         let quotas = self
             .quota_factor
-            .map(|it| quotas_to_copy(client, (&settings, &security), it));
+            .map(|it| quotas_to_copy(client, &settings, &security, it));
         if let Some(quotas) = quotas.transpose()? {
             // Before the link, so that the command can be repeated after a failure.
             for (entity, values) in &quotas {

@@ -8,9 +8,9 @@ use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
-    Failback, Failover, JobKind, JobRequest, JobState, JobStatus, LinkSettings, LinkSpec,
-    LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job, describe, job_status,
-    promotion, settings_of, unfreeze,
+    Failback, Failover, JobKind, JobProgress, JobRequest, JobState, JobStatus, LinkSettings,
+    LinkSpec, LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job, describe,
+    job_status, promotion, settings_of, unfreeze,
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
@@ -190,19 +190,27 @@ fn await_job(client: &mut Client, name: &str, id: i64) -> Result<JobStatus, CliE
     let mut heard = (Instant::now(), 0);
     loop {
         let failure = match job_status(client, name, id) {
-            Ok((Some(job), false, _)) if job.state != JobState::Running => {
+            Ok(JobProgress {
+                status: Some(job),
+                is_open: false,
+                ..
+            }) if job.state != JobState::Running => {
                 // The report of a promotion has them.
                 if job.state == JobState::Failed {
                     tell(&job.notes, &[]);
                 }
                 return Ok(job);
             }
-            Ok((_, false, _)) => {
+            Ok(JobProgress { is_open: false, .. }) => {
                 return Err(CliError::Refused(
                     "another command has ended this job".to_owned(),
                 ));
             }
-            Ok((job, true, checked_ms)) => {
+            Ok(JobProgress {
+                status: job,
+                is_open: true,
+                checked_ms,
+            }) => {
                 if checked_ms != heard.1 {
                     heard = (Instant::now(), checked_ms);
                 }

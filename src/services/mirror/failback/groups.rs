@@ -1,4 +1,5 @@
-//! Moves groups back to the cut. Other records get the later offsets, and no group may skip them.
+//! Moves groups back to the offsets at which logs are truncated. New records will get the later
+//! offsets, and no group may skip them.
 
 use std::time::{Duration, Instant};
 
@@ -13,18 +14,28 @@ use super::WAIT_PAUSE;
 use crate::error::{MirrorError, Result};
 use crate::settings::tenant_of;
 
-/// The groups that have committed an offset beyond a cut, each with the cuts of these partitions.
+/// A group that has read records which a truncation removes.
+pub(crate) struct GroupBeyondCuts {
+    pub(crate) group: ListedGroup,
+    /// The truncation offsets of the partitions in which the group has read too far.
+    pub(crate) cuts: Offsets,
+}
+
+/// The groups of one tenant that have committed an offset beyond one of `cuts`. The client must see
+/// the groups of that tenant.
 pub(crate) fn find_beyond_cuts(
     local: &mut Client,
     tenant: Option<&str>,
     cuts: &Offsets,
-) -> Result<Vec<(ListedGroup, Offsets)>> {
+) -> Result<Vec<GroupBeyondCuts>> {
     let cuts = cuts.iter().filter(|(it, _)| tenant_of(&it.topic) == tenant);
     let cuts = cuts.map(|(partition, cut)| {
-        let own = split(&partition.topic).map_or(&*partition.topic, |(_, own)| own);
-        (TopicPartition::new(own, partition.index), *cut)
+        let short_name =
+            split(&partition.topic).map_or(&*partition.topic, |(_, short_name)| short_name);
+        (TopicPartition::new(short_name, partition.index), *cut)
     });
-    let (cuts, mut found): (Offsets, _) = (cuts.collect(), Vec::new());
+    let cuts: Offsets = cuts.collect();
+    let mut found = Vec::new();
     if cuts.is_empty() {
         return Ok(found);
     }
@@ -47,13 +58,13 @@ pub(crate) fn find_beyond_cuts(
             back.retain(|one, cut| committed.get(one).is_some_and(|offset| *offset > *cut));
         }
         if !back.is_empty() {
-            found.push((group, back));
+            found.push(GroupBeyondCuts { group, cuts: back });
         }
     }
     Ok(found)
 }
 
-/// The progress of a share group up to the cuts, in the partitions where it goes beyond them.
+/// A share group's progress, truncated at `cuts`. Has only the partitions that were truncated.
 fn truncated_share_progress(
     local: &mut Client,
     group: &str,
@@ -62,25 +73,26 @@ fn truncated_share_progress(
     let mut topics = local.export_share_progress(group)?;
     topics.retain(|name, topic| {
         topic.partitions.retain(|index, progress| {
-            cuts.get(&TopicPartition::new(name.as_str(), *index))
-                .is_some_and(|cut| {
-                    let is_beyond = progress.end > cut.0;
-                    progress.truncate(cut.0);
-                    is_beyond
-                })
+            let Some(cut) = cuts.get(&TopicPartition::new(name.as_str(), *index)) else {
+                return false;
+            };
+            let is_beyond = progress.end > cut.0;
+            progress.truncate(cut.0);
+            is_beyond
         });
         !topic.partitions.is_empty()
     });
     Ok(topics)
 }
 
-/// Sets a group's offsets once it has no members. Those that ended with their cluster are members
-/// until their sessions time out.
+/// Moves a group back to its cuts, and waits up to `timeout` for it to have no members. Consumers
+/// that died with their cluster stay members until their sessions time out.
 pub(crate) fn move_back(
     local: &mut Client,
-    (group, cuts): (&ListedGroup, &Offsets),
+    beyond: &GroupBeyondCuts,
     timeout: Duration,
 ) -> Result<()> {
+    let GroupBeyondCuts { group, cuts } = beyond;
     let is_share = is_share_group(&group.kind);
     let group = &group.id;
     let in_use = [ErrorCode::UnknownMemberId, ErrorCode::NonEmptyGroup].map(Some);

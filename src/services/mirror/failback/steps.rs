@@ -21,11 +21,11 @@ use crate::requests::{all_tenants_client, now_ms, qualified_name, tenant_client}
 use crate::settings::{LinkSelection, is_schemas_topic, may_use_schemas, tenant_of};
 use crate::tail_file::RecordLine;
 
-/// Longer than an election, on either side.
+/// How long requests to either cluster are retried. A leader election takes less.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Pauses the stored queries that use a topic which loses records, and reports on the others. It
-/// gets each topic that becomes a mirror, and whether it loses any.
+/// A callback that pauses the stored queries that use a topic which loses records, and reports on
+/// the other queries. The map says for each topic that becomes a mirror whether it loses records.
 pub type PauseQueries<'a> = &'a dyn Fn(&mut Client, &BTreeMap<&str, bool>) -> Result<()>;
 
 /// A request to make this cluster a mirror of the one that took over from it.
@@ -34,23 +34,24 @@ pub struct Failback<'a> {
     pub name: &'a str,
     /// Where the records go that were never mirrored.
     pub folder: &'a Path,
-    /// How such a record is written.
+    /// Formats one such record.
     pub line: RecordLine,
     /// How long to wait for open transactions to end, and for groups to empty.
     pub timeout: Duration,
     /// Whether to change nothing.
     pub dry_run: bool,
-    /// Gets what the operator should know.
+    /// Called with each note for the operator.
     pub note: &'a dyn Fn(&str),
     /// Called before anything is cut, also in a dry run.
     pub pause_queries: PauseQueries<'a>,
 }
 
 impl Failback<'_> {
-    /// Returns the number of topics. `tails` gets the cuts, also those before a failure.
+    /// Runs the failback, and returns the number of topics. Adds to `tails` what each partition
+    /// loses, even if a later step fails.
     ///
     /// # Errors
-    /// If the other cluster has taken over nothing, or a step fails. It may be run again.
+    /// If the other cluster has taken over nothing, or a step fails. The failback may be run again.
     pub fn run(
         &self,
         client: &mut Client,
@@ -72,7 +73,7 @@ impl Failback<'_> {
             is_paused: spec.is_paused,
         };
         let selection = spec.settings.selection()?;
-        let topics = find_failback_topics(client, &mut new_source, (name, &selection))?;
+        let topics = find_failback_topics(client, &mut new_source, name, &selection)?;
         if topics.is_empty() {
             return Err(MirrorError::Conflict(format!(
                 "{} has taken over no topic from this cluster; run failback on the old source, with the new one as --source",
@@ -91,7 +92,9 @@ impl Failback<'_> {
         Ok(topics.len())
     }
 
-    /// Looks at what stays writable here: the topics of tenants, and those that share a registry.
+    /// Warns about the tenants that do not fail back, and about the topics that stay writable here
+    /// while their registry becomes read-only. Fails if such a topic could lose its schemas, unless
+    /// the user has named the schemas topic.
     fn check_remaining_topics(
         &self,
         client: &mut Client,
@@ -100,7 +103,7 @@ impl Failback<'_> {
         topics: &[FailbackTopic],
     ) -> Result<()> {
         let view = client.metadata(None)?;
-        let theirs = latest_mirrors(new_source, false)?;
+        let source_mirrors = latest_mirrors(new_source, false)?;
         let tenants: BTreeSet<_> = view
             .topics
             .iter()
@@ -119,7 +122,7 @@ impl Failback<'_> {
             .filter(|it| is_schemas_topic(&it.own.name) && !it.is_cut)
         {
             let name = &*schemas.own.name;
-            let link = find_link(&theirs, &schemas.successor.source.link);
+            let link = find_link(&source_mirrors, &schemas.successor.source.link);
             let earlier = link
                 .and_then(LinkOptions::from_link)
                 .and_then(|it| it.settings.selection())
@@ -130,7 +133,7 @@ impl Failback<'_> {
                     |it| it.has_topic(topic),
                 )
             };
-            let Some(user) = view.topics.iter().map(|it| &*it.name).find(|it| {
+            let Some(dependent_topic) = view.topics.iter().map(|it| &*it.name).find(|it| {
                 may_use_schemas(it, name) && !(selection.has_topic(it) && was_selected(it))
             }) else {
                 continue;
@@ -142,16 +145,18 @@ impl Failback<'_> {
                     .any(Tail::loses_records)
             {
                 return Err(MirrorError::Conflict(format!(
-                    "{name} has schemas that the source lacks, and topic {user} stays here and may need them; keep them with --exclude {name}, or give them up by adding {name} to --topics"
+                    "{name} has schemas that the source lacks, and topic {dependent_topic} stays here and may need them; keep them with --exclude {name}, or give them up by adding {name} to --topics"
                 )));
             }
             (self.note)(&format!(
-                "the registry in {name} takes no change until a promotion, also for topic {user}"
+                "the registry in {name} takes no change until a promotion, also for topic {dependent_topic}"
             ));
         }
         Ok(())
     }
 
+    /// Freezes the topics, saves their tails, moves their readers back, and cuts the topics. Adds
+    /// each partition's tail to `all`.
     fn convert_to_mirrors(
         &self,
         client: &mut Client,
@@ -169,42 +174,45 @@ impl Failback<'_> {
             ));
         }
         if self.dry_run {
-            uncut().try_for_each(|topic| {
-                topic
-                    .find_tails(client, new_source)
-                    .map(|tails| all.extend(tails))
-            })?;
+            for topic in uncut() {
+                all.extend(topic.find_tails(client, new_source)?);
+            }
             return self.move_readers(client, all);
         }
         edit_link_options(client, self.name, |options, _| {
-            // What the link saw before its switch no longer holds.
+            // A link that has ended starts afresh. A new `created_ms` voids its stored status.
             if options.ending.is_some() {
-                (options.created_ms, options.job, options.inherits_topics) =
-                    (now_ms(), None, false);
+                options.ending = None;
+                options.created_ms = now_ms();
+                options.job = None;
+                options.inherits_topics = false;
+                options.is_paused = false;
             }
-            // A pause from before the switch is over too.
-            options.is_paused &= options.ending.take().is_none();
             Ok(())
         })?;
-        uncut().try_for_each(|topic| topic.freeze(client))?;
+        for topic in uncut() {
+            topic.freeze(client)?;
+        }
         let mut tail_ranges = Vec::new();
         for topic in uncut() {
             topic.await_transactions_end(client, self.timeout)?;
             let mut tails = topic.find_tails(client, new_source)?;
-            topic.save_tails((client, new_source), &mut tails, self)?;
+            topic.save_tails(client, new_source, &mut tails, self)?;
             tail_ranges.push(all.len()..all.len() + tails.len());
             all.extend(tails);
         }
-        // Before the cuts, because a second run no longer knows them.
+        // The readers move before the cuts, because a second run skips the topics that are cut.
         self.move_readers(client, all)?;
         for (topic, range) in uncut().zip(tail_ranges) {
             self.cut_topic(client, topic, &all[range])?;
         }
-        Ok(topics
-            .iter()
-            .try_for_each(|topic| client.settle_mirror(&topic.own.name).map(drop))?)
+        for topic in topics {
+            client.settle_mirror(&topic.own.name)?;
+        }
+        Ok(())
     }
 
+    /// Cuts a topic. A schemas topic that loses records is deleted and created again, if possible.
     fn cut_topic(&self, client: &mut Client, topic: &FailbackTopic, tails: &[Tail]) -> Result<()> {
         if is_schemas_topic(&topic.own.name)
             && tails.iter().any(|tail| tail.anew || tail.loses_records())
@@ -228,7 +236,8 @@ impl Failback<'_> {
         topic.cut_at(client, tails)
     }
 
-    /// Keeps groups and queries from skipping the records that get the removed offsets.
+    /// Moves groups back to the cuts, and pauses queries. They would otherwise skip the new records
+    /// that get the removed offsets.
     fn move_readers(&self, client: &mut Client, tails: &[Tail]) -> Result<()> {
         let mut topics = BTreeMap::new();
         for tail in tails {
@@ -257,14 +266,14 @@ impl Failback<'_> {
                 Some(id) => &mut tenant_client(client, id)?,
                 None => &mut *client,
             };
-            for (group, cuts) in groups::find_beyond_cuts(client, tenant, &ends)? {
+            for beyond in groups::find_beyond_cuts(client, tenant, &ends)? {
                 (self.note)(&format!(
                     "group {:?} has read beyond the cut in {}; it moves back once it has no members here",
-                    qualified_name(tenant, &group.id),
-                    count(cuts.len() as u64, "partition")
+                    qualified_name(tenant, &beyond.group.id),
+                    count(beyond.cuts.len() as u64, "partition")
                 ));
                 if !self.dry_run {
-                    groups::move_back(client, (&group, &cuts), self.timeout).map_err(|why| {
+                    groups::move_back(client, &beyond, self.timeout).map_err(|why| {
                         MirrorError::Conflict(format!(
                             "{why}; the topics stay read-only and uncut until you run this again"
                         ))

@@ -1,4 +1,4 @@
-//! Follows the source's ACLs. It removes only those that it has copied.
+//! Copies the source's ACLs. A link removes only ACLs that it has copied itself.
 
 mod narrow;
 
@@ -19,6 +19,7 @@ use streambus_proto::tenant::MARK;
 use streambus_rules::access::AclIndex;
 
 use super::LinkFollower;
+use super::tenants::TenantClients;
 use crate::assessment::allows_everyone_without_acls;
 use crate::error::Result;
 use crate::follow::acls::narrow::{Coverage, names_within, scope_of, with_scope};
@@ -28,6 +29,7 @@ use crate::requests::qualified_name;
 use crate::settings::{SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 use crate::{identity, status};
 
+/// The resource types whose ACLs are narrowed to what the link copies.
 const KINDS: [ResourceType; 4] = [
     ResourceType::Topic,
     ResourceType::Group,
@@ -35,19 +37,30 @@ const KINDS: [ResourceType; 4] = [
     ResourceType::Subject,
 ];
 
-/// The names at the source and those of this cluster's own, by tenant and kind, as last listed.
-/// With them, an ACL is revoked also while a coordinator is away.
-pub(super) type KnownNames =
-    BTreeMap<(Option<String>, ResourceType), (BTreeSet<String>, BTreeSet<String>)>;
+/// The groups and transactional ids as last listed, by tenant and resource type. With this cache,
+/// an ACL can be revoked while a coordinator is unavailable.
+pub(super) type KnownNames = BTreeMap<(Option<String>, ResourceType), ListedNames>;
+
+/// The groups or the transactional ids of one tenant.
+pub(super) struct ListedNames {
+    at_source: BTreeSet<String>,
+    local_only: BTreeSet<String>,
+}
+
+/// The keys in the status topic under which the two lists of [`TenantAcls`] are stored.
+struct AclListKeys {
+    copied: String,
+    verbatim: String,
+}
 
 /// The ACLs of one tenant on both sides.
 struct TenantAcls {
     source_acls: BTreeSet<Acl>,
     local_acls: BTreeSet<Acl>,
-    /// The keys of those that the link has made.
+    /// The [`acl_key`] of each ACL that the link has created here, narrowed or not.
     copied: BTreeSet<String>,
-    /// The keys of those that it has copied as they are. Release 0.2 knows only this list, and what
-    /// it has copied is in no other.
+    /// The [`acl_key`] of each ACL that the link has copied unchanged. The ACLs that release 0.2
+    /// has copied are only in this list.
     verbatim: BTreeSet<String>,
 }
 
@@ -63,7 +76,8 @@ fn acl_key(acl: &Acl) -> String {
 }
 
 impl TenantAcls {
-    /// Whether release 0.2 has copied it. Clients may rely on it, so it stays until it is revoked.
+    /// Clients may rely on an ACL that release 0.2 has copied without narrowing it. So such an ACL
+    /// stays until the source revokes it.
     fn is_copied_by_release_0_2(&self, acl: &Acl) -> bool {
         self.source_acls.contains(acl)
             && self.verbatim.contains(&acl_key(acl))
@@ -74,7 +88,7 @@ impl TenantAcls {
         self.copied.contains(&acl_key(acl)) || self.verbatim.contains(&acl_key(acl))
     }
 
-    /// All ACLs of the source that this cluster takes.
+    /// For `--all-acls`: all valid ACLs of the source, unchanged.
     fn wanted_unchanged(&self, topics: &Coverage, notes: &mut Vec<String>) -> BTreeSet<Acl> {
         let mut wanted = BTreeSet::new();
         for acl in &self.source_acls {
@@ -101,7 +115,7 @@ impl TenantAcls {
         wanted
     }
 
-    /// The ACLs of one kind that the link should have here.
+    /// The source's ACLs for one resource type, narrowed to `coverage`.
     fn wanted_of_kind(
         &self,
         kind: ResourceType,
@@ -110,12 +124,13 @@ impl TenantAcls {
     ) -> BTreeSet<Acl> {
         let mut wanted = BTreeSet::new();
         let mut allowed = BTreeSet::new();
-        let mut outside = 0;
+        let mut uncovered_count = 0;
         let local_acls = || {
             self.local_acls
                 .iter()
                 .filter(|acl| acl.resource_type == kind)
         };
+        // The allows come first, because each deny must reach as far as they do.
         for permission in [Permission::Allow, Permission::Deny] {
             for acl in self
                 .source_acls
@@ -139,7 +154,7 @@ impl TenantAcls {
                         "the ACL to {acl} is narrowed to what the link covers"
                     ));
                 } else {
-                    outside += 1;
+                    uncovered_count += 1;
                 }
                 wanted.extend(
                     narrowed
@@ -158,9 +173,9 @@ impl TenantAcls {
                     .map(scope_of),
             );
         }
-        notes.extend((outside > 0).then(|| {
+        notes.extend((uncovered_count > 0).then(|| {
             format!(
-                "ACLs of {}s that the link does not cover are left out ({outside})",
+                "ACLs of {}s that the link does not cover are left out ({uncovered_count})",
                 kind.as_str()
             )
         }));
@@ -183,7 +198,8 @@ impl TenantAcls {
 }
 
 impl LinkFollower {
-    /// Returns notes. The ACLs of a tenant follow with the tenant.
+    /// Copies the ACLs of each followed tenant, and those of the default tenant if the link asks
+    /// for ACLs. Returns notes.
     pub(super) fn follow_acls(&mut self, view: &ClusterView) -> Result<Vec<String>> {
         let mut tenants = self.all_tenants();
         tenants.retain(|tenant| tenant.is_some() || self.link.settings.acls);
@@ -198,6 +214,7 @@ impl LinkFollower {
             .iter()
             .map(|it| it.name.to_string())
             .inserted();
+        // The selected topics that have no mirror yet count too, because their ACLs come first.
         let coming = view
             .topics
             .iter()
@@ -234,28 +251,32 @@ impl LinkFollower {
                 topics.selected = scopes(&self.link.settings.topics);
                 topics.excluded = scopes(&self.link.settings.exclude)
                     .into_iter()
-                    .map(|it| it.0)
+                    .map(|it| it.scope)
                     .collect();
             }
             let whose = tenant.map_or_default(|id| format!("in tenant {id}, "));
-            // One tenant's failure must not keep another's revoked rights.
-            let followed = self
-                .follow_acls_of(view, tenant, &topics)
-                .map(|own| notes.extend(own.iter().map(|note| format!("{whose}{note}"))));
-            outcome = outcome.and(followed);
+            // A failure in one tenant must not delay the revocations in another.
+            match self.follow_acls_of(view, tenant, &topics) {
+                Ok(own) => notes.extend(own.iter().map(|note| format!("{whose}{note}"))),
+                Err(error) => outcome = outcome.and(Err(error)),
+            }
         }
         outcome.map(|()| notes)
     }
 
+    /// Copies the ACLs of one tenant. `topics` is what the link covers of the tenant's topics.
     fn follow_acls_of(
         &mut self,
         view: &ClusterView,
         tenant: Option<&str>,
         topics: &Coverage,
     ) -> Result<Vec<String>> {
-        let records = ["narrowed-acls", "acls"]
-            .map(|list| format!("{}/{}", self.link.name, qualified_name(tenant, list)));
-        let (source, local) = self.clients_for(tenant)?;
+        let list_key = |list| format!("{}/{}", self.link.name, qualified_name(tenant, list));
+        let list_keys = AclListKeys {
+            copied: list_key("narrowed-acls"),
+            verbatim: list_key("acls"),
+        };
+        let TenantClients { source, local } = self.clients_for(tenant)?;
         let source_acls = match source.describe_acls(&AclFilter::default()) {
             Err(error) if tenant.is_some() && error.code() == Some(ErrorCode::SecurityDisabled) => {
                 return Ok(Vec::new());
@@ -269,10 +290,11 @@ impl LinkFollower {
                 .describe_acls(&AclFilter::default())?
                 .into_iter()
                 .collect(),
-            copied: status::read(self.local.client()?, &records[0])?.unwrap_or_default(),
-            verbatim: status::read(self.local.client()?, &records[1])?.unwrap_or_default(),
+            copied: status::read(self.local.client()?, &list_keys.copied)?.unwrap_or_default(),
+            verbatim: status::read(self.local.client()?, &list_keys.verbatim)?.unwrap_or_default(),
         };
-        // A cluster whose id is configured keeps it when it starts empty.
+        // A source with a configured cluster id keeps that id when it starts empty, so the check of
+        // the id misses it. Its empty list of ACLs must not revoke the copies.
         if tenant.is_none()
             && !acls
                 .source_acls
@@ -298,12 +320,14 @@ impl LinkFollower {
         if tenant.is_none() {
             self.keep_needed_acls(&acls, topics, &mut wanted, &mut notes)?;
         }
-        self.apply_acls(tenant, &acls, &wanted, &records)?;
+        self.apply_acls(tenant, &acls, &wanted, &list_keys)?;
         Ok(notes)
     }
 
-    /// Keeps the revoked ACLs that a topic needs here. A topic that has moved keeps those with its
-    /// name. Where a topic without ACLs is open, each one keeps its last.
+    /// Adds to `wanted` the revoked ACLs that a local topic still needs:
+    ///
+    /// * A topic that has switched keeps the ACLs that name it literally.
+    /// * If this cluster allows everyone on a topic without ACLs, a topic keeps its last ACLs.
     fn keep_needed_acls(
         &mut self,
         acls: &TenantAcls,
@@ -323,20 +347,21 @@ impl LinkFollower {
         };
         let mut revoked: Vec<&Acl> = of_topics().filter(|acl| is_revoked(acl, wanted)).collect();
         let all = self.link.topics();
-        let moved: BTreeSet<_> = all
+        let switched: BTreeSet<_> = all
             .iter()
             .filter(|it| it.state == MirrorState::Writable)
             .map(|it| &it.name)
             .inserted();
-        let has_moved =
-            |acl: &mut &Acl| acl.pattern == PatternType::Literal && moved.contains(&acl.name);
-        wanted.extend(revoked.extract_if(.., has_moved).cloned());
+        let has_switched =
+            |acl: &mut &Acl| acl.pattern == PatternType::Literal && switched.contains(&acl.name);
+        wanted.extend(revoked.extract_if(.., has_switched).cloned());
         if revoked.is_empty() || !allows_everyone_without_acls(self.local.client()?)? {
             return Ok(());
         }
         let mut staying = AclIndex::default();
-        let own = of_topics().filter(|acl| !is_revoked(acl, wanted));
-        own.for_each(|acl| staying.insert(acl));
+        for acl in of_topics().filter(|acl| !is_revoked(acl, wanted)) {
+            staying.insert(acl);
+        }
         for acl in &*wanted {
             staying.insert(acl);
         }
@@ -359,7 +384,8 @@ impl LinkFollower {
         topics: &Coverage,
         notes: &mut Vec<String>,
     ) -> Result<BTreeSet<Acl>> {
-        // The source does not choose our admins. Within a tenant, "cluster" means the tenant.
+        // The source must not choose this cluster's admins, so its cluster ACLs are left out. A
+        // tenant's are copied, because "cluster" there means only the tenant.
         let mut wanted: BTreeSet<Acl> = acls
             .source_acls
             .iter()
@@ -391,23 +417,24 @@ impl LinkFollower {
         Ok(wanted)
     }
 
-    /// `records` has the keys of the two lists in the status topic.
+    /// Creates the missing ACLs of `wanted`, and deletes the link's other ACLs.
     fn apply_acls(
         &mut self,
         tenant: Option<&str>,
         acls: &TenantAcls,
         wanted: &BTreeSet<Acl>,
-        records: &[String; 2],
+        list_keys: &AclListKeys,
     ) -> Result<()> {
         let new: Vec<&Acl> = wanted.difference(&acls.local_acls).collect();
-        let (inherited, made): (Vec<_>, Vec<_>) = acls
+        let (inherited, created): (Vec<_>, Vec<_>) = acls
             .local_acls
             .iter()
             .filter(|acl| acls.is_copied_by_link(acl))
             .partition(|acl| acls.is_copied_by_release_0_2(acl));
-        // The lists come first. After a crash they may name an ACL too many, but never one too few.
-        let copied: BTreeSet<_> = made.iter().chain(&new).copied().map(acl_key).inserted();
-        let verbatim = made
+        // The lists are stored before the ACLs change. After a crash, a list may name an ACL that
+        // does not exist, but each ACL that the link has created is listed.
+        let copied: BTreeSet<_> = created.iter().chain(&new).copied().map(acl_key).inserted();
+        let verbatim = created
             .iter()
             .chain(&new)
             .chain(&inherited)
@@ -416,20 +443,21 @@ impl LinkFollower {
             .map(acl_key)
             .collect();
         for (record, after, before) in [
-            (&records[0], copied, &acls.copied),
-            (&records[1], verbatim, &acls.verbatim),
+            (&list_keys.copied, copied, &acls.copied),
+            (&list_keys.verbatim, verbatim, &acls.verbatim),
         ] {
             if after != *before {
                 status::write(self.local.client()?, record, &after)?;
             }
         }
-        let revoked: Vec<_> = made
+        let revoked: Vec<_> = created
             .into_iter()
             .filter(|acl| !wanted.contains(acl))
             .collect();
-        replace_acls(self.clients_for(tenant)?.1, &new, &revoked)
+        replace_acls(self.clients_for(tenant)?.local, &new, &revoked)
     }
 
+    /// What the link covers of a tenant's groups, transactional ids or subjects.
     fn coverage(
         &mut self,
         tenant: Option<&str>,
@@ -442,7 +470,7 @@ impl LinkFollower {
             ..Coverage::default()
         };
         if kind == ResourceType::Subject {
-            // A registry is the source's as a whole, or not at all.
+            // A link copies all subjects of a registry, or none.
             if topics.local_only.contains(SCHEMAS_TOPIC)
                 || !link
                     .selection
@@ -452,18 +480,28 @@ impl LinkFollower {
             }
             return Ok(coverage);
         }
-        let known = (tenant.map(str::to_owned), kind);
-        let (source, local) = self.clients_for(tenant)?;
-        // Without topics of its own, this cluster has an idle name only as a copy or from a test.
-        let listed = list_names(source, kind, true).and_then(|source_acls| {
-            let own = &list_names(local, kind, !topics.local_only.is_empty())? - &source_acls;
-            Ok((source_acls, own))
+        let cache_key = (tenant.map(str::to_owned), kind);
+        let TenantClients { source, local } = self.clients_for(tenant)?;
+        // If this cluster has no topics of its own, an idle group or transactional id here is a
+        // copy or is left from a test. It then does not count as this cluster's own.
+        let with_idle = !topics.local_only.is_empty();
+        let listed = list_names(source, kind, true).and_then(|at_source| {
+            let local_only = &list_names(local, kind, with_idle)? - &at_source;
+            Ok(ListedNames {
+                at_source,
+                local_only,
+            })
         });
         match listed {
-            Err(_) if self.resource_names.contains_key(&known) => {}
-            listed => drop(self.resource_names.insert(known.clone(), listed?)),
+            Ok(names) => {
+                self.resource_names.insert(cache_key.clone(), names);
+            }
+            Err(_) if self.resource_names.contains_key(&cache_key) => {}
+            Err(error) => return Err(error),
         }
-        (coverage.mirrored, coverage.local_only) = self.resource_names[&known].clone();
+        let names = &self.resource_names[&cache_key];
+        coverage.mirrored.clone_from(&names.at_source);
+        coverage.local_only.clone_from(&names.local_only);
         if kind == ResourceType::Group && tenant.is_none() {
             coverage.selected = scopes(&link.settings.groups);
             coverage.local_only.extend(
@@ -476,7 +514,8 @@ impl LinkFollower {
     }
 }
 
-/// A mirror whose topic the source no longer has. Unless `one_is_enough`, it must lack all.
+/// The name of a mirror whose topic the source no longer has. Unless `one_is_enough`, the result is
+/// `None` while the source still has the topic of any mirror.
 fn topic_lost_at_source(
     topics: &[MirroredTopic],
     view: &ClusterView,
@@ -490,7 +529,8 @@ fn topic_lost_at_source(
     first.map(|it| it.name.clone())
 }
 
-/// The groups or the transactional ids of a cluster.
+/// The groups or the transactional ids of a cluster. Without `with_idle`, leaves out empty groups,
+/// and ids without an ongoing transaction.
 fn list_names(
     client: &mut Client,
     kind: ResourceType,
@@ -506,7 +546,8 @@ fn list_names(
             .map(|it| it.id)
             .collect());
     }
-    // Kafka before 3.0 cannot list them. Its ACLs then follow unless they reach an id of ours.
+    // Kafka before 3.0 has no ListTransactions. Its ACLs are then copied unless they match an id of
+    // this cluster.
     if let Err(ClientError::Unsupported(_)) = client.version_of::<ListTransactionsRequest<'_>>(None)
     {
         return Ok(BTreeSet::new());
@@ -521,9 +562,10 @@ fn list_names(
         .collect())
 }
 
-/// Changes ACLs in an order that never allows more than before or after.
+/// Changes ACLs in an order that never allows more than before or after: add denies, delete allows,
+/// add allows, delete denies. The allows are deleted even if adding the denies fails.
 fn replace_acls(client: &mut Client, new: &[&Acl], revoked: &[&Acl]) -> Result<()> {
-    let those = |all: &[&Acl], permission| {
+    let with_permission = |all: &[&Acl], permission| {
         all.iter()
             .copied()
             .filter(|acl| acl.permission == permission)
@@ -543,9 +585,9 @@ fn replace_acls(client: &mut Client, new: &[&Acl], revoked: &[&Acl]) -> Result<(
                 .map(drop)
         })
     };
-    let denied = client.create_acls(&those(new, Permission::Deny));
-    delete(client, those(revoked, Permission::Allow))?;
+    let denied = client.create_acls(&with_permission(new, Permission::Deny));
+    delete(client, with_permission(revoked, Permission::Allow))?;
     denied?;
-    client.create_acls(&those(new, Permission::Allow))?;
-    Ok(delete(client, those(revoked, Permission::Deny))?)
+    client.create_acls(&with_permission(new, Permission::Allow))?;
+    Ok(delete(client, with_permission(revoked, Permission::Deny))?)
 }

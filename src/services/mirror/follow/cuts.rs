@@ -1,4 +1,5 @@
-//! Takes a cut of the source in each round, and finds the newest one that the mirror has whole.
+//! Takes a cut of the source in each round, and finds the newest cut that is whole in the mirror.
+//! [`crate::cut`] explains cuts.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -14,18 +15,19 @@ use streambus_proto::inserted::Inserted;
 use streambus_proto::recovery::is_query_state;
 
 use super::{LinkFollower, RoundSnapshot};
-use crate::cut::{GapSearch, GroupCut, LinkCut, TopicCut};
+use crate::cut::{GapOutcome, GapSearch, GroupCut, LinkCut, TopicCut};
 use crate::error::Result;
 use crate::options::{find_link, topics_of_link};
 use crate::requests::{available_high_watermarks, now_ms};
 use crate::rewind::is_failing_over;
 
-/// The cuts that wait for the mirror. A link that lags by an hour has one for about each minute.
+/// The most cuts that wait for the mirror. A link that lags by an hour has about one each minute.
 const PENDING_MAX: usize = 64;
-/// A link that is slower than its source from the start may never reach a cut. It can still go back
-/// to empty topics, if their records are at most this much older than the link.
+/// A link that is slower than its source from the start may never reach a cut. So its first whole
+/// cut is the empty one, dated this long before the link. That cut includes only the topics whose
+/// records are all newer.
 const EMPTY_CUT_AGE_MS: i64 = 60_000;
-/// Each time that floors rise is a write of the metadata. Compaction looks no more often.
+/// Raising floors writes to the metadata, so it is rare. Compaction checks no more often anyway.
 const FLOORS_EVERY: Duration = Duration::from_secs(10);
 /// The time for the search for gaps in one round.
 const SEARCH_TIME: Duration = Duration::from_secs(1);
@@ -33,14 +35,24 @@ const SEARCH_TIME: Duration = Duration::from_secs(1);
 /// What the follower knows of cuts, besides the link's status.
 #[derive(Default)]
 pub(super) struct Cuts {
-    /// Those that are not whole yet, oldest first.
+    /// The cuts that are not whole yet, oldest first.
     pending: VecDeque<LinkCut>,
     gaps: GapSearch,
     floors_raised: Option<Instant>,
 }
 
+/// Whether a failover could rewind to a pending cut.
+enum CutState {
+    Whole,
+    /// The mirror has not reached the cut, or the search for gaps has not ended.
+    Pending,
+    /// The source compacted records of the cut before they were copied.
+    Unusable,
+}
+
 impl Cuts {
-    /// Makes room by dropping the cut whose neighbours are closest in time.
+    /// Adds the newest cut. Beyond [`PENDING_MAX`], drops the cut whose two neighbours are closest
+    /// in time, so that the others stay evenly spread.
     fn push(&mut self, cut: LinkCut) {
         let pending = &mut self.pending;
         pending.push_back(cut);
@@ -62,8 +74,9 @@ fn is_permanent(error: &ClientError) -> bool {
         || error.code().is_some_and(|code| lasting.contains(&code))
 }
 
-/// Whether all awaited records of a topic at the source are younger than this time.
-fn has_only_newer_records(source: &mut Client, (name, cut): (&str, &TopicCut), at_ms: i64) -> bool {
+/// Whether a search for the timestamp `at_ms` finds offset 0 at the source, in each partition that
+/// `cut` requires. The result is `false` if the source does not answer.
+fn has_only_newer_records(source: &mut Client, name: &str, cut: &TopicCut, at_ms: i64) -> bool {
     let partitions: BTreeSet<i32> = cut.required_ends().map(|(index, _)| index).inserted();
     let searches = partitions
         .into_iter()
@@ -80,23 +93,23 @@ fn local_partitions(topic: &MirroredTopic) -> impl Iterator<Item = TopicPartitio
 }
 
 impl LinkFollower {
-    /// Whether transactions commit the offsets of a group. It then gets those of the whole cut.
+    /// Whether transactions commit a group's offsets, according to the newest or the whole cut.
     pub(super) fn is_transactional(&self, tenant: Option<&str>, group: &str) -> bool {
         let mut cuts = self.cuts.pending.back().into_iter().chain(&self.status.cut);
         cuts.any(|cut| cut.group(tenant, group).is_some())
     }
 
-    /// Whether a topic without transactions lacks a leader at the source. It must not keep the
-    /// other topics from getting cuts.
+    /// Whether a topic has no transactions, and a partition without a leader at the source. Such a
+    /// topic is left out of the cut, so that the other topics still get one.
     fn is_nontransactional_and_leaderless(
         &self,
         snapshot: &RoundSnapshot,
         topic: &MirroredTopic,
     ) -> bool {
         let newest = self.cuts.pending.back().or(self.status.cut.as_ref());
-        let known = newest.and_then(|cut| cut.topic_cut(topic));
+        let topic_cut = newest.and_then(|cut| cut.topic_cut(topic));
         let partitions = snapshot.partitions(std::slice::from_ref(topic));
-        known.is_none_or(|it| it.transactional.is_empty())
+        topic_cut.is_none_or(|it| it.transactional.is_empty())
             && partitions
                 .iter()
                 .any(|it| !snapshot.source_ends.contains_key(it))
@@ -111,16 +124,17 @@ impl LinkFollower {
         topics
             .retain(|it| it.state == MirrorState::Mirroring && snapshot.source_topic(it).is_some());
         topics.retain(|it| !self.is_nontransactional_and_leaderless(snapshot, it));
-        let (names, taken_ms): (Vec<_>, _) =
-            (topics.iter().map(|it| &*it.name).collect(), now_ms());
+        let names: Vec<_> = topics.iter().map(|it| &*it.name).collect();
+        let taken_ms = now_ms();
         let Ok(source) = self.source.client() else {
             return;
         };
         let mut notes = Vec::new();
         match source.impatiently(|source| source.take_cut(&names)) {
-            Ok(found) => self.add_cut(snapshot, &topics, (found, taken_ms)),
+            Ok(found) => self.add_cut(snapshot, &topics, found, taken_ms),
             Err(error) if is_permanent(&error) => {
-                (self.status.cut, self.cuts.pending) = (None, VecDeque::new());
+                self.status.cut = None;
+                self.cuts.pending.clear();
                 if error.code() == Some(ErrorCode::TopicAuthorizationFailed) {
                     notes.push(format!("a failover may tear transactions: {error}"));
                 }
@@ -132,24 +146,26 @@ impl LinkFollower {
         self.set_notes("cuts", notes);
     }
 
+    /// Converts the source's answer into a pending cut, with only the link's topics and groups.
     fn add_cut(
         &mut self,
         snapshot: &RoundSnapshot,
         topics: &[&MirroredTopic],
-        (found, taken_ms): (Cut, i64),
+        found: Cut,
+        taken_ms: i64,
     ) {
         let Ok(source) = self.source.client() else {
             return;
         };
-        // A transaction of the cut may have written to a topic that is younger than the survey.
+        // A transaction of the cut may have written to a topic that was created after the snapshot.
+        // The cut would lack that topic, so it is dropped.
         if found.topics.values().any(CutTopic::has_transactions) {
             let known: BTreeSet<_> = snapshot.view.topics.iter().map(|it| &*it.name).inserted();
             let is_new = |name: &str| !known.contains(name) && self.link.selection.has_topic(name);
-            let view = source.metadata(None);
-            if !view
-                .as_ref()
-                .is_ok_and(|view| !view.topics.iter().any(|it| is_new(&it.name)))
-            {
+            let Ok(view) = source.metadata(None) else {
+                return;
+            };
+            if view.topics.iter().any(|it| is_new(&it.name)) {
                 return;
             }
         }
@@ -162,13 +178,15 @@ impl LinkFollower {
             ..LinkCut::default()
         };
         for topic in topics {
-            // The source of a chained link does not decide the transactions of its own mirrors.
-            let own = found.topics.get(&topic.name);
-            let Some(own) = own.filter(|it| it.id == topic.source.topic_id && !it.is_mirror) else {
+            // If the source's topic is a mirror itself, a third cluster decides its transactions.
+            let at_source = found.topics.get(&topic.name);
+            let Some(at_source) =
+                at_source.filter(|it| it.id == topic.source.topic_id && !it.is_mirror)
+            else {
                 continue;
             };
-            let own = TopicCut::new(topic, own, &snapshot.local_ends);
-            cut.topics.insert(topic.name.clone(), own);
+            let topic_cut = TopicCut::new(topic, at_source, &snapshot.local_ends);
+            cut.topics.insert(topic.name.clone(), topic_cut);
         }
         let selection = &self.link.selection;
         for ((tenant, id), positions) in found.groups {
@@ -182,10 +200,11 @@ impl LinkFollower {
             }
             cut.groups.push(GroupCut::new(tenant, id, positions));
         }
+        // A topic with only new records joins the whole cut as an empty topic.
         for topic in topics {
-            if let Some(own) = cut.topic_cut(topic)
+            if let Some(topic_cut) = cut.topic_cut(topic)
                 && whole.topic_cut(topic).is_none()
-                && has_only_newer_records(source, (&topic.name, own), whole.taken_ms)
+                && has_only_newer_records(source, &topic.name, topic_cut, whole.taken_ms)
             {
                 let name = topic.name.clone();
                 whole.topics.insert(name, TopicCut::empty(topic));
@@ -194,7 +213,7 @@ impl LinkFollower {
         self.cuts.push(cut);
     }
 
-    /// Moves the status to the newest whole cut. This needs no source.
+    /// Puts the newest whole cut into the status. Works while the source is down too.
     pub(super) fn advance_cut(&mut self, mirrors: &Mirrors) -> Result<()> {
         let topics = topics_of_link(mirrors, &self.link.name);
         // A failover must find the same cuts if it is run again, or after the link's deletion.
@@ -205,12 +224,12 @@ impl LinkFollower {
         }
         // A topic that has stopped or switched must not hold the others back.
         for cut in self.cuts.pending.iter_mut().chain(&mut self.status.cut) {
-            let left = topics.iter().filter(|it| {
+            let still_copied = topics.iter().filter(|it| {
                 matches!(it.state, MirrorState::Mirroring | MirrorState::Paused)
                     && cut.topic_cut(it).is_some()
             });
-            let left: BTreeSet<_> = left.map(|it| &it.name).inserted();
-            cut.topics.retain(|name, _| left.contains(name));
+            let still_copied: BTreeSet<_> = still_copied.map(|it| &it.name).inserted();
+            cut.topics.retain(|name, _| still_copied.contains(name));
         }
         let outcome = self.accept_whole_cuts(&topics);
         self.status.next_cut = self.cuts.pending.back().cloned();
@@ -219,6 +238,8 @@ impl LinkFollower {
         outcome
     }
 
+    /// Removes the oldest pending cuts as far as they are decided. The last whole one among them
+    /// becomes the cut of the status.
     fn accept_whole_cuts(&mut self, topics: &[&MirroredTopic]) -> Result<()> {
         let all = self.cuts.pending.iter().flat_map(|cut| &cut.topics);
         let awaited = all.filter(|(_, topic)| topic.has_required_ends());
@@ -231,23 +252,24 @@ impl LinkFollower {
         let deadline = Instant::now() + SEARCH_TIME;
         while let Some(mut cut) = self.cuts.pending.front().cloned() {
             match self.check_cut(&mut cut, &ends, deadline)? {
-                None => break,
-                Some(true) => self.status.cut = Some(cut),
-                Some(false) => {}
+                CutState::Pending => break,
+                CutState::Whole => self.status.cut = Some(cut),
+                CutState::Unusable => {}
             }
             self.cuts.pending.pop_front();
         }
         Ok(())
     }
 
-    /// Whether a cut is whole. `None` if it may still become so. A topic with an older history is
-    /// left out until its first copy has ended, so that it does not hold the others back.
+    /// Checks a cut against the local high watermarks `ends`. First removes from the cut each topic
+    /// that is still in its first copy and in no whole cut, unless it has reached this cut. A topic
+    /// with a long history would otherwise hold back the others.
     fn check_cut(
         &mut self,
         cut: &mut LinkCut,
         ends: &Offsets,
         deadline: Instant,
-    ) -> Result<Option<bool>> {
+    ) -> Result<CutState> {
         let status = &self.status;
         let is_needed = |name: &String| {
             status
@@ -263,23 +285,22 @@ impl LinkFollower {
             .iter()
             .all(|(name, it)| it.is_reached(name, ends))
         {
-            return Ok(None);
+            return Ok(CutState::Pending);
         }
         for (name, topic) in &cut.topics {
             let local = self.local.client()?;
-            match self
-                .cuts
-                .gaps
-                .search_topic(local, (name, topic), deadline)?
-            {
-                Some(false) => {}
-                other => return Ok(other.map(|_| false)),
+            match self.cuts.gaps.search_topic(local, name, topic, deadline)? {
+                GapOutcome::NoGap => {}
+                GapOutcome::Gap => return Ok(CutState::Unusable),
+                GapOutcome::TimedOut => return Ok(CutState::Pending),
             }
         }
-        Ok(Some(true))
+        Ok(CutState::Whole)
     }
 
-    /// Lets the mirrors compact and upload what no failover removes. The status must be stored.
+    /// Raises each mirror's **floor**: the offset below which no failover rewinds. The broker
+    /// compacts and uploads only below the floor. The status must be stored before this call, so
+    /// that a failover never finds a cut below a floor.
     pub(super) fn raise_floors(&mut self, mirrors: &Mirrors) -> Result<()> {
         let raised = self.cuts.floors_raised;
         if !self.has_sixth_version || raised.is_some_and(|at| at.elapsed() < FLOORS_EVERY) {
@@ -290,7 +311,7 @@ impl LinkFollower {
         let mut topics = topics_of_link(mirrors, &self.link.name);
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
         let partitions: Vec<_> = topics.iter().flat_map(|it| local_partitions(it)).collect();
-        // Every later cut is beyond these.
+        // A topic that is in no cut gets its last stable offsets: every later cut is beyond them.
         let (stable, _) = local
             .impatiently(|local| local.end_offsets(&partitions, Isolation::ReadCommitted))
             .partial();

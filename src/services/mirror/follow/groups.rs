@@ -16,7 +16,7 @@ use streambus_proto::recovery::{InternalTopic, has_only_offsets, is_query_state,
 use streambus_proto::tenant::Quota;
 
 use super::quotas::with_quotas_lifted;
-use super::{LinkFollower, RoundSnapshot};
+use super::{LinkFollower, RoundSnapshot, SourceEnds};
 use crate::cut::GroupCut;
 use crate::error::{MirrorError, Result};
 use crate::requests::{now_ms, qualified_name};
@@ -26,15 +26,32 @@ use crate::status;
 /// The time for groups in one round. The next round goes on with the next group.
 const ROUND_TIME: Duration = Duration::from_secs(1);
 
-/// A group at the source, and its tenant.
-pub(super) type SourceGroup = (Option<String>, ListedGroup);
+/// A group at the source.
+pub(super) struct SourceGroup {
+    /// `None` for the default tenant.
+    pub(super) tenant: Option<String>,
+    pub(super) listed: ListedGroup,
+}
 
-/// A group, what it lacks here, and whether that comes from a cut.
-pub(super) type GroupVisit = (SourceGroup, Result<GroupUpdate>, bool);
+impl SourceGroup {
+    pub(super) fn qualified_name(&self) -> String {
+        qualified_name(self.tenant.as_deref(), &self.listed.id)
+    }
+}
 
-/// What a group lacks here.
+/// The result of comparing one group between the clusters.
+pub(super) struct GroupRead {
+    group: SourceGroup,
+    update: Result<GroupUpdate>,
+    /// Whether the offsets come from the last whole cut, and not from the source's coordinator.
+    uses_cut: bool,
+}
+
+/// What must be written here so that a group matches the source.
 pub(super) enum GroupUpdate {
+    /// The committed offsets of a consumer group.
     Offsets(GroupPositions),
+    /// The progress of a share group.
     Progress(ShareTopics),
 }
 
@@ -47,20 +64,16 @@ impl GroupUpdate {
     }
 }
 
-/// One pass over all groups. It may take several rounds.
+/// One pass over all groups, which may take several rounds.
 #[derive(Default)]
 pub(super) struct GroupPass {
     unvisited: VecDeque<SourceGroup>,
-    /// By group, from its last visit.
+    /// By group: the problem that its last update had.
     notes: BTreeMap<String, String>,
-    /// For each group that has not read what was removed here, a note.
+    /// By group: a note if the group has yet to read records that only the source still has.
     unread: BTreeMap<String, String>,
-    /// The ends of all partitions of the source at one time, until the mirror has reached them.
-    target: Option<(i64, Offsets)>,
-}
-
-pub(super) fn name_of((tenant, group): &SourceGroup) -> String {
-    qualified_name(tenant.as_deref(), &group.id)
+    /// The ends of all the source's partitions at one time, until the mirror has reached them.
+    target: Option<SourceEnds>,
 }
 
 impl LinkFollower {
@@ -75,24 +88,27 @@ impl LinkFollower {
             }
             let (mut groups, unlisted) = self
                 .clients_for(tenant.as_deref())?
-                .0
+                .source
                 .impatiently(Client::gather_groups)?
                 .partial();
             groups.retain(|it| {
                 !is_query_state(&it.id)
                     && (tenant.is_some() || self.link.selection.groups.matches(&it.id))
             });
-            all.extend(groups.into_iter().map(|group| (tenant.clone(), group)));
+            all.extend(groups.into_iter().map(|listed| SourceGroup {
+                tenant: tenant.clone(),
+                listed,
+            }));
             gaps.extend(unlisted);
         }
-        let others = all.extract_if(.., |(_, group)| {
-            !has_only_offsets(&group.kind) && !is_share_group(&group.kind)
+        let others = all.extract_if(.., |group| {
+            !has_only_offsets(&group.listed.kind) && !is_share_group(&group.listed.kind)
         });
         notes.extend(others.map(|it| {
             format!(
                 "group {:?} is left out: it is a {} group",
-                name_of(&it),
-                it.1.kind
+                it.qualified_name(),
+                it.listed.kind
             )
         }));
         notes.extend(
@@ -103,8 +119,8 @@ impl LinkFollower {
         Ok(Gathered::new(all, gaps))
     }
 
-    /// Returns a note unless the source lists all its groups. It does so for whoever may describe
-    /// the cluster, and then each group that it does not show has its own note.
+    /// Returns a note if the link's user may not describe the source's cluster. `ListGroups` then
+    /// silently omits the groups that the user may not describe.
     pub(super) fn check_group_listing(&mut self) -> Result<Vec<String>> {
         if self.link.settings.groups.trim().is_empty() {
             return Ok(Vec::new());
@@ -115,7 +131,7 @@ impl LinkFollower {
         };
         let source = self.source.client()?;
         let may_describe = match source.call(None, &request) {
-            // Kafka before 2.8. Its ACLs need the same right.
+            // Kafka before 2.8 has no DescribeCluster. DescribeAcls needs the same right.
             Err(ClientError::Unsupported(_)) => !source
                 .describe_acls(&AclFilter::default())
                 .is_err_and(|error| error.code() == Some(ErrorCode::ClusterAuthorizationFailed)),
@@ -130,39 +146,50 @@ impl LinkFollower {
         Ok(vec!["groups that the link's user may not describe are missing unnoticed; with describe on the source's cluster, notes name them".to_owned()])
     }
 
-    /// Reads what the next groups lack here.
-    pub(super) fn read_next_groups(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<GroupVisit>> {
+    /// Computes the updates for the next groups of the pass, for at most [`ROUND_TIME`]. Begins a
+    /// new pass if the last one is complete.
+    pub(super) fn read_next_groups(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<GroupRead>> {
         if self.groups.unvisited.is_empty() {
             self.groups.unvisited = self.list_source_groups()?.partial().0.into();
-            let names: BTreeSet<_> = self.groups.unvisited.iter().map(name_of).inserted();
+            let names: BTreeSet<_> = self
+                .groups
+                .unvisited
+                .iter()
+                .map(SourceGroup::qualified_name)
+                .inserted();
             self.groups.notes.retain(|name, _| names.contains(name));
             self.groups.unread.retain(|name, _| names.contains(name));
         }
         let began = Instant::now();
-        let mut visited = Vec::new();
+        let mut reads = Vec::new();
         while began.elapsed() < ROUND_TIME
             && let Some(group) = self.groups.unvisited.pop_front()
         {
-            let uses_cut = self.is_transactional(group.0.as_deref(), &group.1.id);
-            let commits = self.pending_update(&group, snapshot, uses_cut);
-            visited.push((group, commits, uses_cut));
+            let uses_cut = self.is_transactional(group.tenant.as_deref(), &group.listed.id);
+            let update = self.pending_update(&group, snapshot, uses_cut);
+            reads.push(GroupRead {
+                group,
+                update,
+                uses_cut,
+            });
         }
-        Ok(visited)
+        Ok(reads)
     }
 
-    /// A group that transactions commit for gets its offsets in the whole cut. Newer ones would
-    /// skip the input of each transaction that a failover takes back.
+    /// What a group lacks here. With `uses_cut`, the group gets its offsets from the last whole
+    /// cut. That is for groups that transactions commit for: with newer offsets, such a group would
+    /// skip the input of each transaction that a failover rewinds.
     fn pending_update(
         &mut self,
         group: &SourceGroup,
         snapshot: &RoundSnapshot,
         uses_cut: bool,
     ) -> Result<GroupUpdate> {
-        let tenant = group.0.as_deref();
-        let id = &*group.1.id;
+        let tenant = group.tenant.as_deref();
+        let id = &*group.listed.id;
         let found = if uses_cut {
-            let known = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
-            let positions = known.map_or_default(GroupCut::positions);
+            let group_cut = self.status.cut.as_ref().and_then(|it| it.group(tenant, id));
+            let positions = group_cut.map_or_default(GroupCut::positions);
             self.update_to_positions(group, positions, &snapshot.local_ends)?
         } else {
             self.update_from_source(group, &snapshot.local_ends, false)?
@@ -170,29 +197,39 @@ impl LinkFollower {
         Ok(found.unwrap_or(GroupUpdate::Offsets(GroupPositions::new())))
     }
 
-    /// Returns notes.
+    /// Writes the updates to this cluster. Returns the notes of all groups.
     pub(super) fn apply_group_updates(
         &mut self,
         snapshot: &RoundSnapshot,
-        mut visited: Vec<GroupVisit>,
+        mut reads: Vec<GroupRead>,
     ) -> Result<Vec<String>> {
         let mut has_new_risk = false;
-        for (group, commits, uses_cut) in &mut visited {
-            if !*uses_cut && self.is_transactional(group.0.as_deref(), &group.1.id) {
-                *commits = self.pending_update(group, snapshot, true);
+        for GroupRead {
+            group,
+            update,
+            uses_cut,
+        } in &mut reads
+        {
+            // The cut that was taken since the read may show that the group is transactional.
+            if !*uses_cut && self.is_transactional(group.tenant.as_deref(), &group.listed.id) {
+                *update = self.pending_update(group, snapshot, true);
             }
-            if commits.as_ref().is_ok_and(|commits| !commits.is_empty()) {
-                let known = self.status.groups_ahead.insert(name_of(group), now_ms());
-                has_new_risk |= known.is_none();
+            if update.as_ref().is_ok_and(|update| !update.is_empty()) {
+                let previous = self
+                    .status
+                    .groups_ahead
+                    .insert(group.qualified_name(), now_ms());
+                has_new_risk |= previous.is_none();
             }
         }
-        // The status comes first, so that a failover at any moment names these groups.
+        // The status is stored before the offsets, so that a failover at any moment can warn that
+        // these groups may be ahead.
         if has_new_risk {
             status::write(self.local.client()?, &self.link.name, &self.status)?;
         }
-        for (group, commits, _) in visited {
-            let name = name_of(&group);
-            let outcome = commits.and_then(|commits| self.apply_group_update(&group, commits));
+        for GroupRead { group, update, .. } in reads {
+            let name = group.qualified_name();
+            let outcome = update.and_then(|update| self.apply_group_update(&group, update));
             let note = outcome.unwrap_or_else(|error| {
                 Some(format!(
                     "the offsets of group {name:?} do not follow: {error}"
@@ -205,46 +242,59 @@ impl LinkFollower {
         Ok(notes.values().chain(unread.values()).cloned().collect())
     }
 
-    /// A group is no risk once the mirror has all that the source had when its offsets were read.
-    /// The same holds for a transaction and its markers.
+    /// Removes the groups from `groups_ahead` whose output the mirror now has, and advances each
+    /// topic's `whole_ends`. For example:
+    ///
+    /// 1. At 10 s, a group's offset 500 in its input topic is copied. The mirror may still lack the
+    ///    records that the group wrote for that input, so the group is ahead.
+    /// 2. At 11 s, the ends of all the source's partitions become the target.
+    /// 3. At 13 s, the mirror has reached the target. It has all that was written before 11 s, so
+    ///    the group is no longer ahead. Each transaction from before 11 s is complete too.
     pub(super) fn clear_group_risks(&mut self, snapshot: &RoundSnapshot, surveyed_ms: i64) {
         let names: BTreeSet<&str> = snapshot.topics.iter().map(|it| &*it.name).inserted();
         // A topic that the source no longer lists may only be hidden, and take records.
-        let is_whole = !self.has_new_topics
+        let has_all_ends = !self.has_new_topics
             && snapshot
                 .topics
                 .iter()
                 .all(|it| snapshot.source_topic(it).is_some())
             && snapshot.partitions(&snapshot.topics).len() == snapshot.source_ends.len();
-        let now = is_whole.then(|| (surveyed_ms, snapshot.source_ends.clone()));
-        for (at_ms, mut ends) in self.groups.target.take().into_iter().chain(now) {
+        let current = has_all_ends.then(|| SourceEnds {
+            read_ms: surveyed_ms,
+            ends: snapshot.source_ends.clone(),
+        });
+        let earlier = self.groups.target.take();
+        for SourceEnds { read_ms, mut ends } in earlier.into_iter().chain(current) {
             ends.retain(|partition, _| names.contains(&*partition.topic));
             if snapshot.has_reached(&ends) {
                 self.status
                     .groups_ahead
-                    .retain(|_, read_ms| *read_ms >= at_ms);
+                    .retain(|_, copied_ms| *copied_ms >= read_ms);
                 for (partition, end) in ends.iter().filter(|_| self.has_fourth_version) {
                     if let Some(topic) = self.status.topics.get_mut(&*partition.topic) {
                         topic.whole_ends.insert(partition.index, end.0);
                     }
                 }
             } else {
-                self.groups.target.get_or_insert((at_ms, ends));
+                self.groups
+                    .target
+                    .get_or_insert(SourceEnds { read_ms, ends });
             }
         }
     }
 
-    /// For a promotion. Returns notes about groups that may read some records twice.
+    /// Copies the offsets of all groups at once, for a promotion. Returns notes about groups that
+    /// may read some records twice, or miss some.
     pub(super) fn copy_all_groups(&mut self, ends: &Offsets) -> Result<Vec<String>> {
         let mut notes = Vec::new();
         for group in self.list_source_groups()?.whole()? {
-            let is_active = !matches!(group.1.state.as_str(), "" | "Empty" | "Dead");
+            let is_active = !matches!(group.listed.state.as_str(), "" | "Empty" | "Dead");
             let Some(commits) = self.update_from_source(&group, ends, !is_active)? else {
                 continue;
             };
-            let active = is_active.then(|| format!("group {:?} still has members at the source; what they commit from now on is not copied", name_of(&group)));
+            let active = is_active.then(|| format!("group {:?} still has members at the source; what they commit from now on is not copied", group.qualified_name()));
             notes.extend(self.apply_group_update(&group, commits)?.or(active));
-            notes.extend(self.groups.unread.get(&name_of(&group)).cloned());
+            notes.extend(self.groups.unread.get(&group.qualified_name()).cloned());
         }
         let source = self.source.client()?;
         if source
@@ -259,15 +309,18 @@ impl LinkFollower {
         Ok(notes)
     }
 
-    /// What a group lacks here in these partitions; `None` if it reads none of them. No offset goes
-    /// beyond the end here: after a failover, other records get the later offsets.
+    /// The update that gives a group its current offsets at the source, in the partitions of
+    /// `ends`. `None` if the group reads none of these partitions.
     fn update_from_source(
         &mut self,
         source_group: &SourceGroup,
         ends: &Offsets,
         require_stable: bool,
     ) -> Result<Option<GroupUpdate>> {
-        let (tenant, group) = source_group;
+        let SourceGroup {
+            tenant,
+            listed: group,
+        } = source_group;
         if is_share_group(&group.kind) {
             return Ok(self
                 .share_progress_update(tenant.as_deref(), &group.id, ends)?
@@ -275,48 +328,57 @@ impl LinkFollower {
         }
         let positions = self
             .clients_for(tenant.as_deref())?
-            .0
+            .source
             .group_positions(&group.id, require_stable)?;
         self.update_to_positions(source_group, positions, ends)
     }
 
+    /// The update that gives a group these positions. Each offset is capped at the local end in
+    /// `ends`, because other records get the later offsets after a failover.
     fn update_to_positions(
         &mut self,
-        (tenant, group): &SourceGroup,
+        source_group: &SourceGroup,
         positions: GroupPositions,
         ends: &Offsets,
     ) -> Result<Option<GroupUpdate>> {
+        let SourceGroup {
+            tenant,
+            listed: group,
+        } = source_group;
         self.note_unread_offsets(tenant.as_deref(), &group.id, &positions);
-        let local = self.clients_for(tenant.as_deref())?.1;
-        let clamped = positions.into_iter().filter_map(|(partition, mut one)| {
-            let stored = TopicPartition::new(
-                qualified_name(tenant.as_deref(), &partition.topic),
-                partition.index,
-            );
-            one.commit.offset = one.commit.offset.min(*ends.get(&stored)?);
-            Some((partition, one))
-        });
+        let local = self.clients_for(tenant.as_deref())?.local;
+        let clamped = positions
+            .into_iter()
+            .filter_map(|(partition, mut position)| {
+                let qualified = TopicPartition::new(
+                    qualified_name(tenant.as_deref(), &partition.topic),
+                    partition.index,
+                );
+                position.commit.offset = position.commit.offset.min(*ends.get(&qualified)?);
+                Some((partition, position))
+            });
         let mut wanted: GroupPositions = clamped.inserted();
         if wanted.is_empty() {
             return Ok(None);
         }
-        let known = match local.group_positions(&group.id, false) {
+        let local_positions = match local.group_positions(&group.id, false) {
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => BTreeMap::new(),
-            known => known?,
+            local_positions => local_positions?,
         };
-        // A group that stands still costs no question to the leaders.
-        wanted.retain(|partition, one| {
-            known.get(partition).is_none_or(|here| {
-                let has_other_epoch =
-                    one.leader_epoch.is_some() && one.leader_epoch != here.leader_epoch;
-                here.commit != one.commit || has_other_epoch
+        // `fit_epochs` sends requests to the leaders, so unchanged offsets are dropped before it.
+        wanted.retain(|partition, position| {
+            local_positions.get(partition).is_none_or(|local_position| {
+                let has_other_epoch = position.leader_epoch.is_some()
+                    && position.leader_epoch != local_position.leader_epoch;
+                local_position.commit != position.commit || has_other_epoch
             })
         });
         local.fit_epochs(&mut wanted)?;
-        wanted.retain(|partition, one| known.get(partition) != Some(one));
+        wanted.retain(|partition, position| local_positions.get(partition) != Some(position));
         Ok(Some(GroupUpdate::Offsets(wanted)))
     }
 
+    /// Counts the offsets that a group has not read and that only the source still has, for a note.
     fn note_unread_offsets(
         &mut self,
         tenant: Option<&str>,
@@ -342,7 +404,8 @@ impl LinkFollower {
         }
     }
 
-    /// Returns a note if the group has members here, because only they may commit.
+    /// Writes one group's update to this cluster. Returns a note if the group cannot take it, for
+    /// example because it has members here.
     fn apply_group_update(
         &mut self,
         group: &SourceGroup,
@@ -350,7 +413,7 @@ impl LinkFollower {
     ) -> Result<Option<String>> {
         // A failover may have come since the round began.
         let topics = self.link.topics();
-        let tenant = group.0.as_deref();
+        let tenant = group.tenant.as_deref();
         let follows = |topic: &str| {
             let name = qualified_name(tenant, topic);
             let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
@@ -378,14 +441,13 @@ impl LinkFollower {
             return Err(MirrorError::Conflict("the link has changed".to_owned()));
         }
         let commit = |local: &mut Client| match &update {
-            GroupUpdate::Offsets(commits) => local.set_group_positions(&group.1.id, commits),
-            GroupUpdate::Progress(progress) => local.import_share_progress(&group.1.id, progress),
+            GroupUpdate::Offsets(commits) => local.set_group_positions(&group.listed.id, commits),
+            GroupUpdate::Progress(progress) => {
+                local.import_share_progress(&group.listed.id, progress)
+            }
         };
-        match with_quotas_lifted(
-            self.clients_for(tenant)?.1,
-            (tenant, &[Quota::Groups]),
-            commit,
-        ) {
+        let local = self.clients_for(tenant)?.local;
+        match with_quotas_lifted(local, tenant, &[Quota::Groups], commit) {
             Err(error)
                 if matches!(
                     error.code(),
@@ -394,16 +456,16 @@ impl LinkFollower {
             {
                 Ok(Some(format!(
                     "group {:?} keeps its own offsets, because it has members in this cluster",
-                    name_of(group)
+                    group.qualified_name()
                 )))
             }
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Some(format!(
                 "group {:?} is left out, because a group of another type has its id here",
-                name_of(group)
+                group.qualified_name()
             ))),
             Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Ok(Some(format!(
                 "group {:?} is left out, because share groups need cluster version 3",
-                name_of(group)
+                group.qualified_name()
             ))),
             outcome => Ok(outcome.map(|()| note)?),
         }

@@ -1,6 +1,6 @@
-//! The planned switch: it waits until the source is at rest and the mirror has everything.
+//! The planned switch: waits until the source takes no more records and the mirror has them all.
 //!
-//! Each round tries from the top and stops at the first thing that it must wait for.
+//! Each round starts from the first step, and ends at the first step that must wait.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -23,23 +23,31 @@ use crate::settings::{is_schemas_topic, may_use_schemas};
 use crate::status::{JobState, JobStatus};
 use crate::torn::abbreviated_list;
 
-/// For this long a source that cannot be made read-only must take no record.
+/// If the source cannot be made read-only, it must take no record for this long before the switch.
 const QUIET_PERIOD: Duration = Duration::from_secs(3);
 
 /// What a promotion remembers between rounds. A node that takes over starts without it.
 pub(super) struct Promotion {
     began: Instant,
-    /// The source's ends when it began. Producers go on until the mirror has reached them.
+    /// The source's ends when the promotion began. The source stays writable until the mirror has
+    /// reached them, so that producers are not blocked while a backlog is copied.
     backlog: Option<Offsets>,
-    /// The source's ends, and since when they are so.
-    unchanged_ends: Option<(Offsets, Instant)>,
-    /// Whether the source has let all topics be made read-only.
+    unchanged_ends: Option<UnchangedEnds>,
+    /// Whether all topics are read-only at the source.
     is_frozen: bool,
+}
+
+/// The source's high watermarks in the last round, and since when they have not moved.
+struct UnchangedEnds {
+    ends: Offsets,
+    since: Instant,
 }
 
 /// Why a promotion does not end in this round.
 enum PromotionBlocker {
+    /// Try again in the next round, until the job's timeout. Any error of a request means this.
     Wait(String),
+    /// Give up now.
     Fail(String),
 }
 
@@ -53,7 +61,7 @@ fn wait<T>(reason: String) -> Result<T, PromotionBlocker> {
     Err(PromotionBlocker::Wait(reason))
 }
 
-/// The first partition whose offsets are not the same in both.
+/// The first partition that `one` lacks, or whose offset differs between `one` and `other`.
 fn first_with_different_offset<'p>(
     partitions: &'p [TopicPartition],
     one: &Offsets,
@@ -65,6 +73,7 @@ fn first_with_different_offset<'p>(
 }
 
 impl LinkFollower {
+    /// Runs one round of a promotion, and writes its progress or its result to `status`.
     pub(super) fn advance_promotion(
         &mut self,
         job: &Job,
@@ -95,10 +104,12 @@ impl LinkFollower {
         let undone = self.unfreeze_source(job).unwrap_or_else(|error| {
             format!("topics at the source may be read-only ({error}); `streambus mirror unfreeze` there undoes that")
         });
-        (status.state, status.message) = (JobState::Failed, format!("{failure}; {undone}"));
+        status.state = JobState::Failed;
+        status.message = format!("{failure}; {undone}");
     }
 
-    /// Lets the source take records again, in the topics that have not switched.
+    /// After a failure, makes the source's topics writable again unless their mirrors have begun to
+    /// switch. Returns a sentence for the job's message.
     fn unfreeze_source(&mut self, job: &Job) -> Result<String> {
         let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
         let mirrors = latest_mirrors(self.local.client()?, false)?;
@@ -108,21 +119,23 @@ impl LinkFollower {
         });
         let reason = self.freeze_reason()?;
         let source = self.source.client()?;
-        let frozen = match source.describe_mirrors(&MirrorQuery::default()) {
+        let source_topics = match source.describe_mirrors(&MirrorQuery::default()) {
             Err(ClientError::Unsupported(_) | ClientError::Refused { .. }) => Vec::new(),
             other => other?.topics,
         };
-        for topic in frozen
+        for topic in source_topics
             .iter()
             .filter(|it| it.state == MirrorState::ReadOnly && it.reason == reason)
         {
-            if topics.iter().any(|own| own.name == topic.name) {
+            if topics.iter().any(|mirror| mirror.name == topic.name) {
                 source.alter_mirror(&topic.name, &MirrorChange::Unfreeze, false)?;
             }
         }
         Ok("the topics that have not switched go on mirroring".to_owned())
     }
 
+    /// The reason that the source stores with each topic that this link makes read-only. An
+    /// unfreeze recognizes its own topics by this text.
     fn freeze_reason(&mut self) -> Result<String> {
         let cluster = self
             .local
@@ -136,6 +149,7 @@ impl LinkFollower {
         ))
     }
 
+    /// Switches the job's topics if they are ready.
     fn try_promotion(
         &mut self,
         job: &Job,
@@ -173,29 +187,29 @@ impl LinkFollower {
         let partitions = snapshot.partitions(&topics);
         if !topics.is_empty() {
             status.notes = self.prepare_switch(snapshot, &topics, promotion)?;
-            // The link forgets the topics that have switched.
+            // The job keeps these notes, because the link forgets the topics that have switched.
             status
                 .notes
                 .extend(self.log_start_notes(&topics).into_iter().take(NOTES_MAX));
         }
         let local = self.local.client()?;
         for topic in &topics {
-            let known = self.status.topics.get(&topic.name);
-            let source_epoch = known.map(|it| LeaderEpoch(it.source_epoch));
+            let topic_status = self.status.topics.get(&topic.name);
+            let source_epoch = topic_status.map(|it| LeaderEpoch(it.source_epoch));
             local.alter_mirror(&topic.name, &MirrorChange::Switch { source_epoch }, false)?;
         }
         for topic in topics.iter().chain(&already_switching) {
             local.settle_mirror(&topic.name)?;
         }
-        let verdict = self.completion_message(job, snapshot, &partitions)?;
-        (status.state, status.message) = (JobState::Done, verdict);
+        status.message = self.completion_message(job, snapshot, &partitions)?;
+        status.state = JobState::Done;
         if !promotion.is_frozen && !topics.is_empty() {
             self.check_for_late_records(snapshot, &partitions, status)?;
         }
         Ok(())
     }
 
-    /// What the mirror has after a promotion of these partitions, and what it lacks.
+    /// Says what the promoted partitions have of the source's records, and which topics are absent.
     fn completion_message(
         &self,
         job: &Job,
@@ -209,14 +223,14 @@ impl LinkFollower {
             "the promoted topics have every record of the source"
         };
         let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
-        let known = self.link.topics();
-        let known = known.iter().chain(&snapshot.topics);
-        let known: BTreeSet<&str> = known.map(|it| &*it.name).inserted();
+        let linked = self.link.topics();
+        let linked = linked.iter().chain(&snapshot.topics);
+        let linked: BTreeSet<&str> = linked.map(|it| &*it.name).inserted();
         let selected = snapshot.view.topics.iter().filter(|it| {
             !it.is_internal && self.link.selection.has_topic(&it.name) && chosen.matches(&it.name)
         });
         let names = selected.map(|it| &*it.name);
-        let absent: Vec<_> = names.filter(|name| !known.contains(name)).collect();
+        let absent: Vec<_> = names.filter(|name| !linked.contains(name)).collect();
         if absent.is_empty() {
             return Ok(verdict.to_owned());
         }
@@ -224,14 +238,15 @@ impl LinkFollower {
         Ok(format!("the link has no copy of {absent}; {verdict}"))
     }
 
-    /// Succeeds once these topics can switch. Returns notes.
+    /// Succeeds once these topics can switch: all their records, configs, ACLs and group offsets
+    /// are copied. Returns notes for the job.
     fn prepare_switch(
         &mut self,
         snapshot: &RoundSnapshot,
         topics: &[MirroredTopic],
         promotion: &mut Promotion,
     ) -> Result<Vec<String>, PromotionBlocker> {
-        // A registry stays writable while topics that use it stay at the source.
+        // A schemas topic stays writable at the source while a topic that uses it stays there.
         let mut leaving: BTreeSet<_> = self
             .link
             .topics()
@@ -246,30 +261,38 @@ impl LinkFollower {
                     may_use_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
                 })
         };
-        let (shared, frozen): (Vec<_>, Vec<_>) = topics.iter().cloned().partition(is_shared);
+        let (staying_writable, to_freeze): (Vec<_>, Vec<_>) =
+            topics.iter().cloned().partition(is_shared);
         self.await_drained(
             snapshot,
-            (&frozen, &snapshot.partitions(&frozen)),
+            &to_freeze,
+            &snapshot.partitions(&to_freeze),
             promotion,
         )?;
+        // The users are compared now, however recent the last comparison is.
         self.tenants.users_compared = None;
         self.follow_configs_and_access(snapshot);
-        self.promotion_blocker.take().map_or(Ok(()), wait)?;
+        if let Some(reason) = self.promotion_blocker.take() {
+            return wait(reason);
+        }
         let mut partitions = snapshot.partitions(topics);
-        let known = |it: &TopicPartition| Some((it.clone(), *snapshot.local_ends.get(it)?));
-        let mut notes = self.copy_all_groups(&partitions.iter().filter_map(known).collect())?;
+        let with_local_end =
+            |it: &TopicPartition| Some((it.clone(), *snapshot.local_ends.get(it)?));
+        let mut notes =
+            self.copy_all_groups(&partitions.iter().filter_map(with_local_end).collect())?;
         let consequence = if self.local.client()?.cluster_version()? >= Some(3) {
             "neither registry gets the new schemas of the other"
         } else {
             "both registries give out the same ids to different schemas"
         };
-        notes.extend(shared.iter().map(|it| {
+        notes.extend(staying_writable.iter().map(|it| {
             format!(
                 "{} stays writable at the source for its other topics; from now on, {consequence}",
                 it.name
             )
         }));
-        // The offsets of many groups take their time. And each record needs its schema.
+        // Copying the offsets of many groups takes time, so the ends are compared once more. That
+        // includes the schemas topics that do not switch, because each record needs its schema.
         let schemas = snapshot.topics.iter().filter(|it| {
             is_schemas_topic(&it.name)
                 && it.state == MirrorState::Mirroring
@@ -285,7 +308,8 @@ impl LinkFollower {
         Ok(notes)
     }
 
-    /// After the switch from a source that could not be made read-only.
+    /// For a source that could not be made read-only: fails the job if the source has taken records
+    /// during the switch.
     fn check_for_late_records(
         &mut self,
         snapshot: &RoundSnapshot,
@@ -314,21 +338,29 @@ impl LinkFollower {
         Ok(())
     }
 
-    /// Succeeds once the source takes no more records and the mirror has them all.
+    /// Makes the source read-only once the backlog is copied. Succeeds once the source takes no
+    /// more records and the mirror has them all. Does not block: the next round calls this again.
     fn await_drained(
         &mut self,
         snapshot: &RoundSnapshot,
-        (topics, partitions): (&[MirroredTopic], &[TopicPartition]),
+        topics: &[MirroredTopic],
+        partitions: &[TopicPartition],
         promotion: &mut Promotion,
     ) -> Result<(), PromotionBlocker> {
-        let known = |it: &TopicPartition| Some((it.clone(), *snapshot.source_ends.get(it)?));
-        let ends: Offsets = partitions.iter().filter_map(known).inserted();
+        let with_source_end =
+            |it: &TopicPartition| Some((it.clone(), *snapshot.source_ends.get(it)?));
+        let ends: Offsets = partitions.iter().filter_map(with_source_end).inserted();
         if let Some(silent) = partitions.iter().find(|it| !ends.contains_key(it)) {
             return wait(format!("the source does not answer for {silent}"));
         }
         let lag = |ends: &Offsets| {
             let lacking = ends.iter().map(|(it, end)| {
-                (end.0 - snapshot.local_ends.get(it).map_or(0, |own| own.0)).max(0)
+                (end.0
+                    - snapshot
+                        .local_ends
+                        .get(it)
+                        .map_or(0, |local_end| local_end.0))
+                .max(0)
             });
             format!("the mirror lacks {} offsets", lacking.sum::<i64>())
         };
@@ -336,8 +368,9 @@ impl LinkFollower {
         if !snapshot.has_reached(backlog) {
             return wait(lag(&ends));
         }
-        let was_frozen = std::mem::replace(&mut promotion.is_frozen, self.freeze_source(topics)?);
-        // The next survey has each partition that the source had before the freeze.
+        let was_frozen = promotion.is_frozen;
+        promotion.is_frozen = self.freeze_source(topics)?;
+        // The source may have added partitions just before the freeze. The next snapshot has them.
         if promotion.is_frozen && !was_frozen {
             return wait("the source has just become read-only".to_owned());
         }
@@ -350,11 +383,14 @@ impl LinkFollower {
                 "the source has an open transaction or new records in {open}; stop its producers"
             ));
         }
-        let earlier = promotion.unchanged_ends.take();
-        let since = earlier
-            .filter(|(before, _)| *before == ends)
-            .map_or_else(Instant::now, |(_, since)| since);
-        promotion.unchanged_ends = Some((ends.clone(), since));
+        let since = match &promotion.unchanged_ends {
+            Some(earlier) if earlier.ends == ends => earlier.since,
+            _ => Instant::now(),
+        };
+        promotion.unchanged_ends = Some(UnchangedEnds {
+            ends: ends.clone(),
+            since,
+        });
         if !promotion.is_frozen && since.elapsed() < QUIET_PERIOD {
             return wait(format!(
                 "the source must take no record for {} s; stop its producers",
@@ -376,8 +412,8 @@ impl LinkFollower {
         Ok(())
     }
 
-    /// Makes the topics read-only at the source. Returns `false` if the source cannot do that, does
-    /// not let the link's user, or is a mirror itself.
+    /// Makes the topics read-only at the source. Returns `false` if the source lacks that feature,
+    /// if the link's user lacks the right, or if a source topic is a mirror itself.
     fn freeze_source(&mut self, topics: &[MirroredTopic]) -> Result<bool> {
         let change = MirrorChange::Freeze(self.freeze_reason()?);
         let mut is_frozen = true;

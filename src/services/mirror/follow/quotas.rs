@@ -1,5 +1,7 @@
-//! Copies what a tenant has above its quotas. A quota that was lowered removes nothing at the
-//! source, and a mirror also keeps the topics and groups that the source has deleted.
+//! Lets a link copy what a tenant has beyond its quotas.
+//!
+//! A tenant can exceed a quota in two ways. Lowering a quota removes nothing at the source. And a
+//! mirror keeps the topics and groups that the source has deleted.
 
 use streambus_client::blocking::{Client, TenantChange};
 use streambus_client::error::ClientError;
@@ -8,11 +10,13 @@ use streambus_proto::tenant::{Quota, UNLIMITED};
 
 use crate::requests::all_tenants_client_id;
 
-/// Runs a change. If it is refused, it runs once more while these quotas of the tenant are lifted.
-/// After a crash in between, the link's next look at the source sets them again.
+/// Runs `change`. If a policy refuses it for a tenant, lifts these quotas of the tenant, runs
+/// `change` again, and restores the quotas. After a crash in between, the link copies the quotas
+/// from the source again.
 pub(super) fn with_quotas_lifted(
     local: &mut Client,
-    (tenant, quotas): (Option<&str>, &[Quota]),
+    tenant: Option<&str>,
+    quotas: &[Quota],
     change: impl Fn(&mut Client) -> Result<(), ClientError>,
 ) -> Result<(), ClientError> {
     let (refusal, id) = match (change(local), tenant) {
@@ -28,7 +32,7 @@ pub(super) fn with_quotas_lifted(
     if limits.is_empty() {
         return Err(refusal);
     }
-    let mut set = |quotas| {
+    let mut set_quotas = |quotas| {
         operator.alter_tenant(
             id,
             false,
@@ -39,10 +43,8 @@ pub(super) fn with_quotas_lifted(
             false,
         )
     };
-    let outcome = set(limits
-        .iter()
-        .map(|(quota, _)| (*quota, UNLIMITED))
-        .collect())
-    .and_then(|()| change(local));
-    set(limits).and(outcome)
+    let lifted = limits.iter().map(|(quota, _)| (*quota, UNLIMITED));
+    let outcome = set_quotas(lifted.collect()).and_then(|()| change(local));
+    set_quotas(limits)?;
+    outcome
 }

@@ -1,4 +1,4 @@
-//! Whether the records of a link have their schemas here.
+//! Finds out whether this cluster gets the schemas that the records of a link need.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
@@ -18,10 +18,11 @@ use crate::options::topics_of_link;
 use crate::requests::{available_high_watermarks, partitions_of};
 use crate::settings::{LinkSettings, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 
-/// Each refusal is a line in the source's audit log.
+/// How often a link probes for a hidden schemas topic. Each refusal goes to the source's audit log.
 const PROBE_EVERY: Duration = Duration::from_mins(1);
 
-/// The ends of partitions. Those of the schemas are read last, so that they cover all other ends.
+/// The source's high watermarks. Those of the schemas topics are read last, so that they include
+/// the schema of every record below the other ends.
 pub(super) fn ends_with_schemas_last(
     source: &mut Client,
     partitions: &[TopicPartition],
@@ -50,7 +51,8 @@ pub(super) fn is_mirrored(mirrors: &Mirrors, topic: &Topic) -> bool {
     all.any(|it| it.state.is_mirror() && it.name == *topic.name && it.source.topic_id == topic.id)
 }
 
-/// A note if the source hides its schemas. It then hides whether it has any, too.
+/// A note if the link's user may not see the source's schemas topic. Whether the source has any
+/// schemas is then unknown.
 pub(crate) fn hidden_schemas_note(
     source: &mut Client,
     view: &ClusterView,
@@ -89,9 +91,10 @@ impl LinkFollower {
     }
 }
 
-/// The registries that the source has for these topics, and of which this cluster has its own.
+/// The source's schemas topics that `topics` use, and whose local namesakes have other records.
 pub(super) fn conflicting_registries<'t>(
-    (local, mirrors): (&mut Client, &Mirrors),
+    local: &mut Client,
+    mirrors: &Mirrors,
     source: &ClusterView,
     topics: impl Iterator<Item = &'t str>,
 ) -> Result<Vec<String>> {
@@ -111,19 +114,27 @@ pub(super) fn conflicting_registries<'t>(
     Ok(used.map(|it| it.name.to_string()).collect())
 }
 
-/// The note for one of the [`other_registries`].
+/// The note for one of the [`conflicting_registries`].
 pub(super) fn registry_conflict_note(topic: &str) -> String {
     format!(
         "topic {topic} is left out, and this cluster has its own schemas: mirrored records decode only with the source's schemas that you import, and a topic stops at an id that names another schema here"
     )
 }
 
-/// The kinds of state that a link leaves, each with the reason, and whether it copies schemas.
-pub(crate) fn not_carried(
-    (local, mirrors): (&mut Client, &Mirrors),
+/// What a link never copies.
+pub(crate) struct UncopiedState {
+    /// The kinds of state, each with the reason.
+    pub(crate) kinds: Vec<String>,
+    pub(crate) copies_schemas: bool,
+}
+
+/// Adds to [`LinkSettings::not_carried`] the schemas, if this cluster has schemas of its own.
+pub(crate) fn uncopied_state(
+    local: &mut Client,
+    mirrors: &Mirrors,
     link: &str,
     settings: &LinkSettings,
-) -> (Vec<String>, bool) {
+) -> UncopiedState {
     let mut kinds = settings.not_carried();
     let is_taken = settings.selects_schemas()
         && topics_of_link(mirrors, link)
@@ -135,5 +146,8 @@ pub(crate) fn not_carried(
     kinds.extend(
         is_taken.then(|| format!("schemas (this cluster has another topic {SCHEMAS_TOPIC})")),
     );
-    (kinds, settings.selects_schemas() && !is_taken)
+    UncopiedState {
+        kinds,
+        copies_schemas: settings.selects_schemas() && !is_taken,
+    }
 }

@@ -7,21 +7,23 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 
 use super::LinkFollower;
-use super::groups::{SourceGroup, name_of};
+use super::groups::SourceGroup;
+use super::tenants::TenantClients;
 use crate::error::Result;
 use crate::requests::qualified_name;
 
 const DEAD_LETTER_TOPIC: &str = "errors.deadletterqueue.topic.name";
 
 impl LinkFollower {
-    /// What a share group lacks here, cut at these ends. `None` if it reads none of their topics.
+    /// The progress that a share group lacks here, capped at the local `ends`. `None` if the group
+    /// reads none of the topics in `ends`.
     pub(super) fn share_progress_update(
         &mut self,
         tenant: Option<&str>,
         group: &str,
         ends: &Offsets,
     ) -> Result<Option<ShareTopics>> {
-        let (source, local) = self.clients_for(tenant)?;
+        let TenantClients { source, local } = self.clients_for(tenant)?;
         let mut wanted = source.export_share_progress(group)?;
         wanted.retain(|name, topic| {
             let end = |index| ends.get(&TopicPartition::new(qualified_name(tenant, name), index));
@@ -35,37 +37,38 @@ impl LinkFollower {
         if wanted.is_empty() {
             return Ok(None);
         }
-        let known = match local.export_share_progress(group) {
-            // The import reports it.
+        let local_progress = match local.export_share_progress(group) {
+            // The import fails in the same way, and makes a note of it.
             Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => ShareTopics::new(),
-            known => known?,
+            local_progress => local_progress?,
         };
         wanted.retain(|name, topic| {
-            known.get(name).is_none_or(|known| {
-                topic
-                    .partitions
-                    .retain(|index, progress| known.partitions.get(index) != Some(progress));
+            local_progress.get(name).is_none_or(|local_progress| {
+                topic.partitions.retain(|index, progress| {
+                    local_progress.partitions.get(index) != Some(progress)
+                });
                 !topic.partitions.is_empty()
             })
         });
         Ok(Some(wanted))
     }
 
-    /// Returns a note about the settings that do not follow.
+    /// Copies the configs of a share group. Returns a note about those that could not be copied.
     pub(super) fn follow_group_settings(&mut self, group: &SourceGroup) -> Option<String> {
-        let refusals = self.copy_group_settings(group.0.as_deref(), &group.1.id);
+        let refusals = self.copy_group_settings(group.tenant.as_deref(), &group.listed.id);
         let why = refusals.map_or_else(|error| error.to_string(), |all| all.join("; "));
         (!why.is_empty()).then(|| {
             format!(
                 "some settings of group {:?} do not follow: {why}",
-                name_of(group)
+                group.qualified_name()
             )
         })
     }
 
+    /// Returns the reason for each config that was not copied.
     fn copy_group_settings(&mut self, tenant: Option<&str>, group: &str) -> Result<Vec<String>> {
         let topics = self.link.topics();
-        let (source, local) = self.clients_for(tenant)?;
+        let TenantClients { source, local } = self.clients_for(tenant)?;
         let changes = group_config_changes(source, local, group)?;
         let mut refusals = Vec::new();
         if !changes.is_empty()
@@ -76,7 +79,7 @@ impl LinkFollower {
             return Ok(vec!["it has members in this cluster".to_owned()]);
         }
         for change in changes {
-            // Nobody at the source has the right to write to a topic of this cluster's own.
+            // The source must not be able to direct records into a topic that only exists here.
             if let (DEAD_LETTER_TOPIC, ConfigOperation::Set(target)) =
                 (&*change.name, &change.operation)
                 && !target.is_empty()
@@ -89,40 +92,40 @@ impl LinkFollower {
                 ));
                 continue;
             }
-            // The check keeps a refusal of each round out of the audit log.
-            let outcome = [true, false].into_iter().try_for_each(|only_checks| {
-                local.alter_configs_of(
-                    ConfigOwner::Group,
-                    group,
-                    std::slice::from_ref(&change),
-                    only_checks,
-                )
-            });
-            refusals.extend(outcome.err().map(|error| error.to_string()));
+            let mut alter = |validate_only| {
+                let changes = std::slice::from_ref(&change);
+                local.alter_configs_of(ConfigOwner::Group, group, changes, validate_only)
+            };
+            // Validating first keeps a refusal, which repeats in each round, out of the audit log.
+            if let Err(error) = alter(true).and_then(|()| alter(false)) {
+                refusals.push(error.to_string());
+            }
         }
         Ok(refusals)
     }
 }
 
-/// What gives a group the source's values. Settings that the source does not know stay.
+/// The changes that give a group the source's configs. Configs that the source does not know stay.
 fn group_config_changes(
     source: &mut Client,
     local: &mut Client,
     group: &str,
 ) -> Result<Vec<ConfigChange>> {
     let owner = ConfigOwner::Group;
-    let known = local.describe_configs_of(owner, group, false)?;
+    let local_configs = local.describe_configs_of(owner, group, false)?;
     let changes = source
         .describe_configs_of(owner, group, false)?
         .into_iter()
         .filter_map(|entry| {
-            let own = known
+            let local_entry = local_configs
                 .iter()
                 .find(|one| one.name == entry.name && one.source == owner.source());
             let wanted = entry.value.filter(|_| entry.source == owner.source());
-            (own.and_then(|one| one.value.as_ref()) != wanted.as_ref()).then(|| ConfigChange {
-                name: entry.name,
-                operation: wanted.map_or(ConfigOperation::Delete, ConfigOperation::Set),
+            (local_entry.and_then(|one| one.value.as_ref()) != wanted.as_ref()).then(|| {
+                ConfigChange {
+                    name: entry.name,
+                    operation: wanted.map_or(ConfigOperation::Delete, ConfigOperation::Set),
+                }
             })
         });
     Ok(changes.collect())

@@ -1,4 +1,4 @@
-//! Follows where the source's logs begin.
+//! Follows the log start offsets of the source.
 
 use streambus_client::mirror::MirrorState;
 
@@ -7,8 +7,11 @@ use crate::error::Result;
 use crate::requests::{available_log_starts, partitions_of};
 
 impl LinkFollower {
-    /// Remembers which empty partitions must get offset 0. After a restart, nothing else tells one
-    /// that retention has overtaken from one that is new.
+    /// Records in the status which empty mirrors must begin at offset 0, because their source log
+    /// begins there. Without that, a restarted node could not tell two cases apart:
+    ///
+    /// 1. The source's log began at 100 when the mirror was created. Beginning at 100 is right.
+    /// 2. The source's log began at 0, and retention has deleted 100 uncopied records since.
     pub(super) fn record_empty_partitions(&mut self, snapshot: &RoundSnapshot) -> Result<()> {
         let mut unknown = Vec::new();
         for topic in &snapshot.topics {
@@ -42,7 +45,8 @@ impl LinkFollower {
         Ok(())
     }
 
-    /// Deletes what the source has deleted. A topic that was overtaken keeps its records.
+    /// Raises each mirror's log start offset to that of its source. A partition that has not
+    /// reached that offset keeps its records. Returns notes about failures.
     pub(super) fn follow_deletions(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<String>> {
         let mut topics = snapshot.topics.clone();
         topics.retain(|topic| topic.state == MirrorState::Mirroring);
@@ -53,24 +57,23 @@ impl LinkFollower {
             .client()?
             .impatiently(|client| client.start_offsets(&partitions))
             .partial();
-        let (local_starts, here) = local
+        let (local_starts, local_gaps) = local
             .impatiently(|client| client.start_offsets(&partitions))
             .partial();
-        gaps.extend(here);
+        gaps.extend(local_gaps);
         let mut notes: Vec<_> = gaps
             .iter()
             .map(|gap| format!("deletions do not follow in {gap}"))
             .collect();
         for (partition, start) in source_starts {
-            if local_starts.get(&partition).is_some_and(|own| *own < start)
-                && snapshot.local_ends.get(&partition) >= Some(&start)
-            {
-                notes.extend(
-                    local
-                        .trim_mirror(&partition, start)
-                        .err()
-                        .map(|error| format!("deletions do not follow in {error}")),
-                );
+            let is_behind = local_starts
+                .get(&partition)
+                .is_some_and(|local_start| *local_start < start);
+            if is_behind && snapshot.local_ends.get(&partition) >= Some(&start) {
+                let outcome = local.trim_mirror(&partition, start);
+                if let Err(error) = outcome {
+                    notes.push(format!("deletions do not follow in {error}"));
+                }
             }
         }
         Ok(notes)

@@ -18,24 +18,32 @@ use crate::requests::{all_tenants_client, tenant_client};
 use crate::settings::tenant_of;
 use crate::{identity, status};
 
-/// It takes a connection of its own, and tenants are seldom created.
+/// How often a link without tenants counts the topics that it leaves out. The count needs a
+/// connection of its own, and tenants are seldom created.
 const COUNTED_EVERY: Duration = Duration::from_mins(5);
 
-/// Each reading of the credentials is an event in the source's audit log.
+/// How often users are compared. Each export of credentials goes to the source's audit log.
 const USERS_EVERY: Duration = Duration::from_secs(30);
-/// The tenants whose connections stay open. The others connect for each visit.
+/// The most tenants whose clients stay connected. The others connect each time.
 const CONNECTED_TENANTS_MAX: usize = 64;
 
 #[derive(Default)]
 pub(super) struct Tenants {
-    /// Those that are the same tenant on both sides.
+    /// The ids of the tenants that the link copies, with their users.
     pub(super) followed: BTreeSet<String>,
     pub(super) users_compared: Option<Instant>,
-    /// A client of the source and one of this cluster, within a tenant.
+    /// By tenant: a client of the source, and a client of this cluster.
     clients: BTreeMap<String, (Client, Client)>,
 }
 
-/// What the link has made here. It changes no other tenant, and deletes no other user.
+/// The clients for the groups and ACLs of one tenant.
+pub(super) struct TenantClients<'a> {
+    pub(super) source: &'a mut Client,
+    pub(super) local: &'a mut Client,
+}
+
+/// The tenants and users that the link has created here. The link changes no other tenant, and
+/// deletes no other user.
 #[derive(Default, Clone, PartialEq, Serialize, Deserialize)]
 struct CopiedTenants {
     tenants: BTreeSet<String>,
@@ -53,7 +61,7 @@ fn change_to_match(tenant: &TenantDescription) -> TenantChange {
 }
 
 impl LinkFollower {
-    /// The default tenant, and those that follow.
+    /// The default tenant as `None`, and the tenants that the link copies.
     pub(super) fn all_tenants(&self) -> Vec<Option<String>> {
         [None]
             .into_iter()
@@ -61,16 +69,13 @@ impl LinkFollower {
             .collect()
     }
 
-    /// Clients of the source and of this cluster for the groups and ACLs of a tenant.
-    pub(super) fn clients_for(
-        &mut self,
-        tenant: Option<&str>,
-    ) -> Result<(&mut Client, &mut Client)> {
+    /// The clients for one tenant. `None` is the default tenant.
+    pub(super) fn clients_for(&mut self, tenant: Option<&str>) -> Result<TenantClients<'_>> {
         let source = self.source.client()?;
         let local = self.local.client()?;
         let clients = &mut self.tenants.clients;
         let Some(id) = tenant else {
-            return Ok((source, local));
+            return Ok(TenantClients { source, local });
         };
         let pair = match clients.remove(id) {
             Some(pair) => pair,
@@ -80,45 +85,50 @@ impl LinkFollower {
             clients.pop_last();
         }
         let (source, local) = clients.entry(id.to_owned()).or_insert(pair);
-        Ok((source, local))
+        Ok(TenantClients { source, local })
     }
 
-    /// Returns notes.
+    /// Creates and updates the selected tenants here, with their quotas and users. Returns notes
+    /// about the tenants that are left out.
     pub(super) fn follow_tenants(&mut self, view: &ClusterView) -> Result<Vec<String>> {
         let local = self.local.client()?;
         let key = format!("{}/tenants", self.link.name);
         let before: CopiedTenants = status::read(local, &key)?.unwrap_or_default();
-        let ours: BTreeMap<_, _> = local
+        let local_tenants: BTreeMap<_, _> = local
             .describe_tenants(None)?
             .into_iter()
             .map(|it| (it.id.clone(), it))
             .inserted();
-        // A tenant of the same id may be another customer, unless both share a topic.
-        let (mirrors, mut shares_topic) =
-            (latest_mirrors(local, false)?, BTreeMap::<&str, bool>::new());
-        let at_source: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).inserted();
+        // A local tenant with the same id may be another customer. It is the same one if the source
+        // still has a topic that the link has copied into it.
+        let mirrors = latest_mirrors(local, false)?;
+        let mut shares_topic = BTreeMap::<&str, bool>::new();
+        let source_topic_ids: BTreeSet<_> = view.topics.iter().map(|topic| topic.id).inserted();
         let mut mirroring = BTreeSet::new();
         for topic in topics_of_link(&mirrors, &self.link.name) {
             if let Some(id) = tenant_of(&topic.name) {
-                *shares_topic.entry(id).or_default() |= at_source.contains(&topic.source.topic_id);
-                mirroring.extend(topic.state.is_mirror().then_some(id));
+                *shares_topic.entry(id).or_default() |=
+                    source_topic_ids.contains(&topic.source.topic_id);
+                if topic.state.is_mirror() {
+                    mirroring.insert(id);
+                }
             }
         }
-        let mut theirs = self.source.client()?.describe_tenants(None)?;
+        let mut source_tenants = self.source.client()?.describe_tenants(None)?;
         let mut notes = Vec::new();
-        theirs.retain(|it| it.status != TenantStatus::Deleting);
+        source_tenants.retain(|it| it.status != TenantStatus::Deleting);
         let mut after = before.clone();
-        after.tenants.retain(|id| ours.contains_key(id));
+        after.tenants.retain(|id| local_tenants.contains_key(id));
         notes.extend(
             after
                 .tenants
                 .iter()
-                .filter(|id| theirs.iter().all(|it| it.id != **id))
+                .filter(|id| source_tenants.iter().all(|it| it.id != **id))
                 .map(|id| {
                     format!("tenant {id} is deleted at the source, and stays here with its users")
                 }),
         );
-        theirs.retain(|TenantDescription { id, .. }| {
+        source_tenants.retain(|TenantDescription { id, .. }| {
             let why = match shares_topic.get(&**id) {
                 // Once all its topics have switched, the tenant is this cluster's.
                 Some(true) => return mirroring.contains(&**id),
@@ -126,7 +136,7 @@ impl LinkFollower {
                     "the source has none of its mirrored topics any more; delete those here"
                 }
                 None if !self.link.selection.tenants.matches(id) => "--tenants does not match it",
-                None if ours.contains_key(id) && !before.tenants.contains(id) => {
+                None if local_tenants.contains_key(id) && !before.tenants.contains(id) => {
                     "this cluster has a tenant of that id; delete that one, or change --tenants"
                 }
                 None => return true,
@@ -134,16 +144,19 @@ impl LinkFollower {
             notes.push(format!("tenant {id} is left out: {why}"));
             false
         });
-        let followed: BTreeSet<String> = theirs.iter().map(|it| it.id.clone()).inserted();
+        let followed: BTreeSet<String> = source_tenants.iter().map(|it| it.id.clone()).inserted();
         self.tenants.followed.retain(|id| followed.contains(id));
         after.tenants.extend(followed.iter().cloned());
         if after != before {
             status::write(local, &key, &after)?;
         }
-        for tenant in theirs.iter().filter(|it| ours.get(&it.id) != Some(it)) {
+        for tenant in source_tenants
+            .iter()
+            .filter(|it| local_tenants.get(&it.id) != Some(it))
+        {
             local.alter_tenant(
                 &tenant.id,
-                !ours.contains_key(&tenant.id),
+                !local_tenants.contains_key(&tenant.id),
                 &change_to_match(tenant),
                 false,
             )?;
@@ -154,42 +167,52 @@ impl LinkFollower {
                 .users_compared
                 .is_none_or(|at| at.elapsed() > USERS_EVERY)
         {
-            self.follow_users(view, &followed, (&key, after))?;
-            (self.tenants.followed, self.tenants.users_compared) = (followed, Some(Instant::now()));
+            self.follow_users(view, &followed, &key, after)?;
+            self.tenants.followed = followed;
+            self.tenants.users_compared = Some(Instant::now());
         }
         Ok(notes)
     }
 
+    /// Copies the SCRAM credentials of these tenants' users. `copied` is stored under `key` in the
+    /// status topic.
     fn follow_users(
         &mut self,
         view: &ClusterView,
         tenants: &BTreeSet<String>,
-        (key, mut copied): (&str, CopiedTenants),
+        key: &str,
+        mut copied: CopiedTenants,
     ) -> Result<()> {
         let local = self.local.client()?;
-        let mut theirs = self.source.client()?.export_credentials()?;
-        let mut ours = local.export_credentials()?;
+        let mut source_credentials = self.source.client()?.export_credentials()?;
+        let mut local_credentials = local.export_credentials()?;
         identity::confirm_same_cluster(self.source.client()?, view)?;
-        let is_carried = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
-        for side in [&mut theirs, &mut ours] {
-            side.retain(|name, _| is_carried(name));
+        let is_followed = |name: &str| tenant_of(name).is_some_and(|id| tenants.contains(id));
+        for side in [&mut source_credentials, &mut local_credentials] {
+            side.retain(|name, _| is_followed(name));
         }
         let before = copied.clone();
         let mut notes = Vec::new();
         for user in local
             .describe_users()?
             .into_iter()
-            .filter(|user| ours.contains_key(&user.name))
+            .filter(|user| local_credentials.contains_key(&user.name))
         {
-            let wanted = theirs.get(&user.name).map_or(&[][..], Vec::as_slice);
+            let wanted = source_credentials
+                .get(&user.name)
+                .map_or(&[][..], Vec::as_slice);
+            let has_removed_mechanism =
+                local_credentials[&user.name]
+                    .iter()
+                    .any(|local_credential| {
+                        wanted
+                            .iter()
+                            .all(|it| it.mechanism != local_credential.mechanism)
+                    });
             if wanted.is_empty() && !copied.users.contains(&user.name) {
                 notes.push(format!("user {:?} exists only here", user.name));
-            }
-            // An import would leave the password of a mechanism that the source has removed.
-            else if ours[&user.name]
-                .iter()
-                .any(|own| wanted.iter().all(|it| it.mechanism != own.mechanism))
-            {
+            } else if has_removed_mechanism {
+                // An import alone would keep the password of the removed mechanism.
                 local.delete_credentials(
                     &user.name,
                     &user
@@ -200,14 +223,14 @@ impl LinkFollower {
                 )?;
             }
         }
-        copied.users.retain(|name| !is_carried(name));
-        copied.users.extend(theirs.keys().cloned());
+        copied.users.retain(|name| !is_followed(name));
+        copied.users.extend(source_credentials.keys().cloned());
         if copied != before {
             status::write(local, key, &copied)?;
         }
-        for (name, credentials) in theirs
+        for (name, credentials) in source_credentials
             .iter()
-            .filter(|(name, it)| ours.get(*name) != Some(it))
+            .filter(|(name, it)| local_credentials.get(*name) != Some(it))
         {
             local.import_credentials(name, credentials)?;
         }
@@ -215,6 +238,7 @@ impl LinkFollower {
         Ok(())
     }
 
+    /// For a link without `--tenants`: notes how many topics of tenants it leaves out.
     pub(super) fn note_uncopied_tenants(&mut self) {
         if self
             .tenants_counted

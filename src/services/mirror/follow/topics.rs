@@ -28,15 +28,17 @@ use super::schemas::{
 };
 use super::{LinkFollower, RoundSnapshot};
 use crate::error::{MirrorError, Result};
+use crate::link::ActiveLink;
 use crate::options::topics_of_link;
 use crate::requests::qualified_name;
 use crate::settings::{LinkSelection, SCHEMAS_TOPIC, is_schemas_topic, tenant_of};
 
-/// A broker that has just started may not list a topic yet.
+/// A mirror stops once the source has not listed its topic for this long. A broker that has just
+/// started may not list a topic yet.
 const MISSING_FOR: Duration = Duration::from_secs(5);
 /// The most topics that one round creates, so that the status stays fresh.
 const CREATED_AT_ONCE: usize = 200;
-/// The protocol's numbers for a setting of the topic itself, and for a default.
+/// Kafka's `ConfigSource` codes for `DYNAMIC_TOPIC_CONFIG` and `DEFAULT_CONFIG`.
 const TOPIC_CONFIG: i8 = 1;
 const DEFAULT_CONFIG: i8 = 5;
 
@@ -46,24 +48,28 @@ pub(crate) struct TopicPlan<'v> {
     pub(crate) notes: Vec<String>,
 }
 
-/// Decides about each topic of the source that the link selects and does not have yet.
+/// Decides which of the source's topics the link must create mirrors for. `view` is the source's
+/// metadata.
 pub(crate) fn plan_new_topics<'v>(
-    (local, mirrors): (&mut Client, &Mirrors),
-    (source, view): (&mut Client, &'v ClusterView),
-    (link, selection): (&str, &LinkSelection),
+    local: &mut Client,
+    mirrors: &Mirrors,
+    source: &mut Client,
+    view: &'v ClusterView,
+    link: &str,
+    selection: &LinkSelection,
 ) -> Result<TopicPlan<'v>> {
-    let own: BTreeSet<&str> = topics_of_link(mirrors, link)
+    let linked: BTreeSet<&str> = topics_of_link(mirrors, link)
         .iter()
         .map(|it| it.name.as_str())
         .inserted();
     let is_wanted = |topic: &&Topic| {
-        let is_new = !own.contains(&*topic.name) && !topic.partitions.is_empty();
+        let is_new = !linked.contains(&*topic.name) && !topic.partitions.is_empty();
         is_new && !topic.is_internal && selection.has_topic(&topic.name)
     };
     let wanted: Vec<&Topic> = view.topics.iter().filter(is_wanted).collect();
     let names: Vec<&str> = wanted.iter().map(|topic| &*topic.name).collect();
-    let here = local.metadata(Some(&names))?;
-    if here.cluster_id == view.cluster_id {
+    let local_view = local.metadata(Some(&names))?;
+    if local_view.cluster_id == view.cluster_id {
         let message = "the source is this cluster; create the link on the cluster that gets the copies, with the other one as its source";
         return Err(MirrorError::Conflict(message.to_owned()));
     }
@@ -71,29 +77,38 @@ pub(crate) fn plan_new_topics<'v>(
         .into_iter()
         .filter(|it| it.state.is_mirror());
     let copying = copying.map(|it| &*it.name).chain(names);
-    let mut conflicting = conflicting_registries((local, mirrors), view, copying)?;
+    let mut conflicting = conflicting_registries(local, mirrors, view, copying)?;
     let mut mirrored_from_here = BTreeSet::new();
     if !wanted.is_empty() || !conflicting.is_empty() {
-        mirrored_from_here = topics_mirrored_from(source, here.cluster_id.as_deref())?;
+        mirrored_from_here = topics_mirrored_from(source, local_view.cluster_id.as_deref())?;
     }
     conflicting.retain(|name| !mirrored_from_here.contains(name));
-    let (mut new, mut notes): (_, Vec<_>) = (
-        Vec::new(),
-        conflicting
-            .iter()
-            .map(|name| registry_conflict_note(name))
-            .collect(),
-    );
-    let existing: BTreeMap<&str, &Topic> = here.topics.iter().map(|it| (&*it.name, it)).inserted();
+    let mut new = Vec::new();
+    let mut notes: Vec<_> = conflicting
+        .iter()
+        .map(|name| registry_conflict_note(name))
+        .collect();
+    let existing: BTreeMap<&str, &Topic> = local_view
+        .topics
+        .iter()
+        .map(|it| (&*it.name, it))
+        .inserted();
     for topic in wanted
         .into_iter()
         .filter(|topic| !mirrored_from_here.contains(&*topic.name))
     {
         let has_state = mirrors.topics.iter().any(|one| one.name == *topic.name);
         match existing.get(&*topic.name) {
-            Some(own) if is_schemas_topic(&own.name) && is_mirrored(mirrors, topic) => {}
-            Some(own) if conflicting.iter().any(|name| **name == *own.name) => {}
-            Some(own) if is_schemas_topic(&own.name) && !has_state && is_never_written(local, own) => new.push(topic),
+            // Another link copies these schemas already.
+            Some(local_topic) if is_schemas_topic(&local_topic.name) && is_mirrored(mirrors, topic) => {}
+            // The conflict has its note already.
+            Some(local_topic) if conflicting.iter().any(|name| **name == *local_topic.name) => {}
+            // The empty topic of the local registry can become the mirror.
+            Some(local_topic)
+                if is_schemas_topic(&local_topic.name) && !has_state && is_never_written(local, local_topic) =>
+            {
+                new.push(topic);
+            }
             Some(_) => notes.push(format!(
                 "topic {} is left out: this cluster has a topic of that name; delete that one, or exclude it",
                 topic.name
@@ -113,7 +128,7 @@ pub(crate) fn plan_new_topics<'v>(
     Ok(TopicPlan { new, notes })
 }
 
-/// The topics that a source mirrors from this cluster. Copying them back would be a loop.
+/// The topics that `source` mirrors from the cluster with this id. Copying them back would loop.
 pub(crate) fn topics_mirrored_from(
     source: &mut Client,
     cluster: Option<&str>,
@@ -134,7 +149,7 @@ pub(crate) fn topics_mirrored_from(
         .collect())
 }
 
-/// The settings of a source that its mirror must have.
+/// The configs of a source topic that its mirror must have too, each with its value.
 fn configs_to_copy(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &String)> {
     let entries = source.entries().iter().filter(|one| {
         // Without the hold of a restored topic, its mirror would delete what the source keeps.
@@ -146,31 +161,35 @@ fn configs_to_copy(source: &ConfigSet) -> impl Iterator<Item = (&ConfigEntry, &S
     entries.filter_map(|one| Some((one, one.value.as_ref()?)))
 }
 
-/// Whether a setting has the value that each topic has by default. The default of a tenant's topic
-/// may be another one.
+/// Whether a config has the built-in default value. A tenant's topic may have another default, from
+/// the tenant's quota.
 fn is_built_in_default(entry: &ConfigEntry) -> bool {
     let built_in = table::topic(&entry.name).and_then(Setting::default_text);
     entry.source == DEFAULT_CONFIG && built_in.as_deref() == entry.value.as_deref()
 }
 
-/// The changes that make the settings of a mirror those of its source. A topic lists the settings
-/// of validation only if it has them, so either side may lack a name.
+/// The changes that give a mirror the configs of its source topic. A topic lists the configs for
+/// schema validation only if they are set, so either side may lack a name.
 fn config_changes(source: &ConfigSet, mirror: &ConfigSet, is_kafka: bool) -> Vec<ConfigChange> {
-    let lacking = configs_to_copy(source).filter(|(source_entry, value)| {
+    let to_set = configs_to_copy(source).filter(|(source_entry, value)| {
         mirror.value(&source_entry.name) != Some(value)
             || (source_entry.source == TOPIC_CONFIG
-                && mirror.own().all(|own| own.name != source_entry.name))
+                && mirror
+                    .own()
+                    .all(|mirror_entry| mirror_entry.name != source_entry.name))
     });
-    // Kafka knows no validation, so there a guard that was set here stays.
-    let surplus = mirror.entries().iter().filter(|own| {
-        (own.source == TOPIC_CONFIG || own.name == RESTORE_HOLD)
-            && !is_placement(&own.name)
-            && (!is_kafka || source.value(&own.name).is_some())
-            && configs_to_copy(source).all(|(source_entry, _)| source_entry.name != own.name)
+    // Kafka has no configs for schema validation. With a Kafka source, those that were set on the
+    // mirror stay.
+    let to_delete = mirror.entries().iter().filter(|mirror_entry| {
+        (mirror_entry.source == TOPIC_CONFIG || mirror_entry.name == RESTORE_HOLD)
+            && !is_placement(&mirror_entry.name)
+            && (!is_kafka || source.value(&mirror_entry.name).is_some())
+            && configs_to_copy(source)
+                .all(|(source_entry, _)| source_entry.name != mirror_entry.name)
     });
     let set =
-        lacking.map(|(source_entry, value)| (source_entry, ConfigOperation::Set(value.clone())));
-    set.chain(surplus.map(|own| (own, ConfigOperation::Delete)))
+        to_set.map(|(source_entry, value)| (source_entry, ConfigOperation::Set(value.clone())));
+    set.chain(to_delete.map(|mirror_entry| (mirror_entry, ConfigOperation::Delete)))
         .map(|(entry, operation)| ConfigChange {
             name: entry.name.clone(),
             operation,
@@ -195,6 +214,7 @@ fn refusal_note(setting: &str, mirror: &ConfigSet, error: &ClientError) -> Strin
 }
 
 impl LinkFollower {
+    /// Creates the mirrors of new topics, adds partitions, and stops the mirrors of deleted topics.
     /// Returns whether it changed any topic.
     pub(super) fn follow_topics(
         &mut self,
@@ -204,11 +224,15 @@ impl LinkFollower {
     ) -> Result<bool> {
         let link = Arc::clone(&self.link);
         let TopicPlan { mut new, mut notes } = plan_new_topics(
-            (self.local.client()?, mirrors),
-            (self.source.client()?, view),
-            (&link.name, &link.selection),
+            self.local.client()?,
+            mirrors,
+            self.source.client()?,
+            view,
+            &link.name,
+            &link.selection,
         )?;
-        // A topic needs its tenant, and must not be open for a moment without its denies.
+        // Tenants and ACLs come first. A topic needs its tenant, and must never exist without the
+        // ACLs that deny access to it.
         let lacks_acls = !new.is_empty() && !is_paused && !self.follow_tenants_and_acls(view);
         self.has_new_topics = !new.is_empty();
         if lacks_acls && link.settings.acls {
@@ -224,20 +248,26 @@ impl LinkFollower {
                 )
             }));
         }
-        let mut room = if is_paused { 0..0 } else { 0..CREATED_AT_ONCE };
-        let waiting = new.extract_if(.., |it| {
-            tenant_of(&it.name).is_some_and(|id| !self.tenants.followed.contains(id))
-                || room.next().is_none()
-        });
-        notes.extend(waiting.map(|topic| format!("topic {} is not mirrored yet", topic.name)));
-        let names = new.iter().map(|topic| topic.name.to_string());
+        let create_max = if is_paused { 0 } else { CREATED_AT_ONCE };
+        let mut ready = Vec::new();
+        for topic in new {
+            let has_tenant =
+                tenant_of(&topic.name).is_none_or(|id| self.tenants.followed.contains(id));
+            if has_tenant && ready.len() < create_max {
+                ready.push(topic);
+            } else {
+                notes.push(format!("topic {} is not mirrored yet", topic.name));
+            }
+        }
+        let names = ready.iter().map(|topic| topic.name.to_string());
         self.log_starts.created.extend(names);
         let local = self.local.client()?;
         let mut has_changed = create_mirror_topics(
             local,
-            (self.source.client()?, view),
-            (&link.name, link.settings.schema_context_override()),
-            &new,
+            self.source.client()?,
+            view,
+            &link,
+            &ready,
             &mut notes,
         )?;
         if is_paused {
@@ -250,7 +280,8 @@ impl LinkFollower {
         Ok(has_changed)
     }
 
-    /// Stops or grows the mirrors. Returns whether it changed any.
+    /// Stops each mirror whose source topic is gone, and adds the partitions that the source has
+    /// added. Returns whether it tried to change any mirror.
     fn follow_known_topics(
         &mut self,
         view: &ClusterView,
@@ -304,7 +335,8 @@ impl LinkFollower {
         Ok(has_changed)
     }
 
-    /// Returns notes.
+    /// Copies the configs of the source's topics to their mirrors. Returns notes about those that
+    /// could not be copied.
     pub(super) fn follow_settings(&mut self, snapshot: &RoundSnapshot) -> Result<Vec<String>> {
         let is_followed = |topic: &&MirroredTopic| {
             topic.state == MirrorState::Mirroring && snapshot.source_topic(topic).is_some()
@@ -321,30 +353,30 @@ impl LinkFollower {
             source.version_of::<DescribeMirrorsRequest<'_>>(None),
             Err(ClientError::Unsupported(_))
         );
-        let (sources, there) = source
+        let (sources, source_gaps) = source
             .gather_configs(ConfigOwner::Topic, &names, None)?
             .partial();
-        let (mirrors, here) = local
+        let (mirrors, local_gaps) = local
             .gather_configs(ConfigOwner::Topic, &names, None)?
             .partial();
-        let there = there
+        let source_gaps = source_gaps
             .iter()
             .map(|gap| format!("the source does not show {gap}"));
-        let here = here
+        let local_gaps = local_gaps
             .iter()
             .map(|gap| format!("settings do not follow in {gap}"));
-        let mut notes: Vec<_> = there.chain(here).collect();
-        for (name, own) in mirrors {
+        let mut notes: Vec<_> = source_gaps.chain(local_gaps).collect();
+        for (name, mirror_configs) in mirrors {
             let Some(source) = sources.get(&name) else {
                 continue;
             };
-            let mut wanted = config_changes(source, &own, is_kafka);
+            let mut changes = config_changes(source, &mirror_configs, is_kafka);
             let has_schemas = names
                 .binary_search(&&*qualified_name(tenant_of(&name), SCHEMAS_TOPIC))
                 .is_ok();
             // Only this cluster knows into which context the source's schemas were imported.
-            if !has_schemas && own.own().any(|one| one.name == SCHEMA_CONTEXT) {
-                wanted.retain(|one| one.name != SCHEMA_CONTEXT);
+            if !has_schemas && mirror_configs.own().any(|one| one.name == SCHEMA_CONTEXT) {
+                changes.retain(|one| one.name != SCHEMA_CONTEXT);
             }
             let validates = source.own().any(|one| {
                 one.name.ends_with(".schema.validation") && one.value.as_deref() != Some("off")
@@ -355,31 +387,33 @@ impl LinkFollower {
                 ));
             }
             let topic = ConfigResource::Topic(name.clone());
-            if wanted.is_empty() || local.alter_configs(&topic, &wanted, false).is_ok() {
+            if changes.is_empty() || local.alter_configs(&topic, &changes, false).is_ok() {
                 continue;
             }
             // One setting that this cluster refuses must not keep the others out.
-            for one in wanted.chunks(1) {
+            for one in changes.chunks(1) {
                 let alter = |local: &mut Client| local.alter_configs(&topic, one, false);
-                let refused = match with_quotas_lifted(
-                    local,
-                    (tenant_of(&name), &[Quota::RetentionMs]),
-                    alter,
-                ) {
-                    Err(error) if error.may_pass() => return Err(error.into()),
-                    outcome => outcome.err(),
-                };
-                notes.extend(refused.map(|error| refusal_note(&one[0].name, &own, &error)));
+                let refused =
+                    match with_quotas_lifted(local, tenant_of(&name), &[Quota::RetentionMs], alter)
+                    {
+                        Err(error) if error.may_pass() => return Err(error.into()),
+                        outcome => outcome.err(),
+                    };
+                notes.extend(
+                    refused.map(|error| refusal_note(&one[0].name, &mirror_configs, &error)),
+                );
             }
         }
         Ok(notes)
     }
 }
 
+/// Gives a mirror as many partitions as its source topic has.
 fn add_partitions(local: &mut Client, source: &Topic) -> Result<(), ClientError> {
     with_quotas_lifted(
         local,
-        (tenant_of(&source.name), &[Quota::Partitions]),
+        tenant_of(&source.name),
+        &[Quota::Partitions],
         |local| local.create_partitions(&source.name, partition_count(source), &[], false),
     )
 }
@@ -388,11 +422,12 @@ fn partition_count(topic: &Topic) -> i32 {
     i32::try_from(topic.partitions.len()).unwrap_or(i32::MAX)
 }
 
-/// Returns whether it created any mirror. Each of the others gets a note.
+/// Returns whether it created any mirror. Each topic that fails gets a note.
 fn create_mirror_topics(
     local: &mut Client,
-    (source, view): (&mut Client, &ClusterView),
-    (link, context): (&str, Option<&str>),
+    source: &mut Client,
+    view: &ClusterView,
+    link: &ActiveLink,
     new: &[&Topic],
     notes: &mut Vec<String>,
 ) -> Result<bool> {
@@ -407,13 +442,14 @@ fn create_mirror_topics(
     let mut has_changed = false;
     for topic in new {
         let source = MirrorSource {
-            link: link.to_owned(),
+            link: link.name.clone(),
             cluster: view.cluster_id.clone().unwrap_or_default(),
             topic_id: topic.id,
         };
         let Some(configs) = found.get(&*topic.name) else {
             continue;
         };
+        let context = link.settings.schema_context_override();
         let context = context.filter(|_| !is_schemas_topic(&topic.name));
         let in_context = context.map(|context| with_context(configs, context));
         match create_mirror_topic(local, topic, source, in_context.as_ref().unwrap_or(configs)) {
@@ -426,7 +462,7 @@ fn create_mirror_topics(
     Ok(has_changed)
 }
 
-/// The settings of a topic, if it had this `schema.context`.
+/// A copy of a topic's configs in which `schema.context` is `context`.
 fn with_context(configs: &ConfigSet, context: &str) -> ConfigSet {
     let mut entries = configs.entries().to_vec();
     entries.retain(|one| one.name != SCHEMA_CONTEXT);
@@ -441,7 +477,8 @@ fn with_context(configs: &ConfigSet, context: &str) -> ConfigSet {
     ConfigSet::new(ConfigOwner::Topic, entries)
 }
 
-/// Creates a mirror with the settings that it needs before its first record. The others follow.
+/// Creates a mirror with the configs that it needs before its first record. A later round copies
+/// the other configs. An empty local schemas topic is converted instead.
 pub(crate) fn create_mirror_topic(
     local: &mut Client,
     topic: &Topic,
@@ -450,10 +487,12 @@ pub(crate) fn create_mirror_topic(
 ) -> Result<()> {
     let existing = local.metadata(Some(&[&topic.name]))?.topics.pop();
     let change = match existing {
-        Some(own) if is_schemas_topic(&own.name) && is_never_written(local, &own) => {
+        Some(local_topic)
+            if is_schemas_topic(&local_topic.name) && is_never_written(local, &local_topic) =>
+        {
             MirrorChange::Cut {
                 source,
-                offsets: vec![Offset(0); own.partitions.len()],
+                offsets: vec![Offset(0); local_topic.partitions.len()],
             }
         }
         _ => {
@@ -481,7 +520,8 @@ pub(crate) fn create_mirror_topic(
     let quotas = [Quota::Topics, Quota::Partitions, Quota::RetentionMs];
     Ok(with_quotas_lifted(
         local,
-        (tenant_of(&topic.name), &quotas),
+        tenant_of(&topic.name),
+        &quotas,
         |local| local.alter_mirror(&topic.name, &change, false),
     )?)
 }

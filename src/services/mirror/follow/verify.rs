@@ -15,9 +15,11 @@ use crate::settings::is_schemas_topic;
 use crate::source::connect;
 use crate::status::{JobState, JobStatus, TopicVerdict};
 
-/// The verdicts so far. The thread ends when this is dropped.
+/// A running `verify` job. Dropping it cancels the comparing thread.
 pub(super) struct Verification {
+    /// The results of the topics that are compared so far.
     verdicts: Arc<Mutex<Vec<TopicVerdict>>>,
+    /// The number of results at the end.
     topics: usize,
 }
 
@@ -84,13 +86,20 @@ impl Verification {
 }
 
 impl LinkFollower {
+    /// Starts the comparison if none runs, and writes its progress or its result to `status`.
     pub(super) fn advance_verification(&mut self, job: &Job, status: &mut JobStatus) {
-        let start = || Verification::start(&self.link, job, self.local.client()?);
-        let verification = self.verification.take().map_or_else(start, Ok);
+        let verification = match self.verification.take() {
+            Some(verification) => Ok(verification),
+            None => self
+                .local
+                .client()
+                .and_then(|local| Verification::start(&self.link, job, local)),
+        };
         let verification = match verification {
             Ok(verification) => self.verification.insert(verification),
             Err(reason) => {
-                (status.state, status.message) = (JobState::Failed, reason.to_string());
+                status.state = JobState::Failed;
+                status.message = reason.to_string();
                 return;
             }
         };
@@ -101,16 +110,14 @@ impl LinkFollower {
             return;
         }
         status.topics.clone_from(&verdicts);
-        (status.state, status.message) =
-            match verdicts.iter().filter(|it| it.difference.is_some()).count() {
-                0 => (
-                    JobState::Done,
-                    "nothing is missing, and all that both sides have is equal".to_owned(),
-                ),
-                differing => (
-                    JobState::Failed,
-                    format!("{differing} of {all} topics differ"),
-                ),
-            };
+        let differing = verdicts.iter().filter(|it| it.difference.is_some()).count();
+        if differing == 0 {
+            status.state = JobState::Done;
+            "nothing is missing, and all that both sides have is equal"
+                .clone_into(&mut status.message);
+        } else {
+            status.state = JobState::Failed;
+            status.message = format!("{differing} of {all} topics differ");
+        }
     }
 }

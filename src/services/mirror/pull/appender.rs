@@ -1,4 +1,4 @@
-//! Hands what a fetcher got to the broker.
+//! Appends the batches of one fetcher to the local logs.
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -17,58 +17,63 @@ use streambus_proto::wire::Records;
 use super::slot::Slot;
 use crate::error::{MirrorError, Result};
 use crate::link::{ActiveLink, LocalClient};
+use crate::schema_guard::LocalTopic;
 use crate::source::SourceClient;
 
 /// How long an append waits for the replicas, if it waits at all.
 const COMMIT_TIMEOUT_MS: i32 = 5_000;
 const RETRY_BACKOFF: Duration = Duration::from_secs(1);
-/// More than the fields of one partition in a request.
+/// An upper bound for the bytes of one partition's fields in a request, without its batches.
 const FRAMING_BYTES: usize = 64;
 
-/// The batches for one partition.
+/// The fetched batches of one partition, on their way from the fetcher to the appender.
 pub(super) struct PendingAppend {
     pub(super) slot: Arc<Slot>,
+    /// The slot's generation at the time of the fetch.
     pub(super) generation: u64,
+    /// The broker refuses the append unless the log ends at this offset.
     pub(super) expected_end: Offset,
-    /// Where an empty log begins.
+    /// The log start offset to set, if the log is empty.
     pub(super) log_start: Option<Offset>,
-    /// Whether the first batch has records from before that.
+    /// Whether the first batch has records before `log_start`, which must be trimmed afterwards.
     pub(super) begins_before_log_start: bool,
     pub(super) fetched: FetchedBatches,
-    /// What the mirror lacks of those.
+    /// The bytes of `fetched` that the mirror does not have yet.
     pub(super) bytes: Range<usize>,
 }
 
 impl PendingAppend {
+    /// Whether the slot has neither restarted nor had a failed append since the fetch.
     fn is_current(&self) -> bool {
         let state = self.slot.state();
         state.generation == self.generation && !state.needs_position
     }
 
-    /// Whether its schema ids keep their meaning here. If not, the piece has failed.
+    fn batches(&self) -> &[u8] {
+        &self.fetched.as_bytes()[self.bytes.clone()]
+    }
+
+    /// Fails if a schema id in the batches would name another schema in this cluster.
     fn check_schema_ids(
         &self,
         link: &ActiveLink,
         local: &mut LocalClient,
         source: &mut SourceClient,
-    ) -> bool {
-        let topic = (&*self.slot.partition.topic, self.slot.local_id);
-        let batches = &self.fetched.as_bytes()[self.bytes.clone()];
-        let check = |local| {
-            link.schema_guard
-                .check(link, (local, source), topic, batches)
+    ) -> Result<()> {
+        let topic = LocalTopic {
+            name: &self.slot.partition.topic,
+            id: self.slot.local_id,
         };
-        let checked = local.client().and_then(check);
-        checked
-            .map_err(|error| self.record_failure(link, &error))
-            .is_ok()
+        link.schema_guard
+            .check(link, local.client()?, source, topic, self.batches())
     }
 
-    /// Returns the end of the log.
+    /// Appends the batches in requests of at most `bytes_max`. Returns the new log end offset.
     fn append_in_runs(&self, client: &mut Client, bytes_max: usize) -> Result<Offset, ClientError> {
         let partition = &self.slot.partition;
-        let batches = &self.fetched.as_bytes()[self.bytes.clone()];
+        let batches = self.batches();
         let mut end = self.expected_end;
+        // Without batches, one empty request still moves an empty log to its new start.
         for run in batch_runs(batches, bytes_max).chain(batches.is_empty().then_some(batches)) {
             if run.len() > bytes_max {
                 let why = format!(
@@ -88,14 +93,17 @@ impl PendingAppend {
         Ok(end)
     }
 
+    /// Records the new log end offset in the slot, or the failure. After the first append to an
+    /// empty log, also trims the records that lie before the source's log start.
     fn record_outcome(
         &self,
         link: &ActiveLink,
         client: &mut Client,
         outcome: Result<Offset, ClientError>,
     ) {
-        let (partition, end) = match outcome {
-            Ok(end) => (&self.slot.partition, end),
+        let partition = &self.slot.partition;
+        let end = match outcome {
+            Ok(end) => end,
             Err(error) => return self.record_failure(link, &error.into()),
         };
         link.metrics.bytes.increment(self.bytes.len() as u64);
@@ -110,6 +118,7 @@ impl PendingAppend {
         }
     }
 
+    /// Hands the slot back to the dispatcher, which retries the append or stops the topic.
     fn record_failure(&self, link: &ActiveLink, error: &MirrorError) {
         let mut state = self.slot.state();
         if state.generation != self.generation {
@@ -134,14 +143,22 @@ impl PendingAppend {
     }
 }
 
-/// The appender's thread. It ends with its fetcher.
+/// The appender's thread, which ends when its fetcher drops the channel.
 pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<PendingAppend>>) {
     let mut local = LocalClient::new(&link.entry);
     let mut bytes_max = None;
     let mut source = SourceClient::new(link.settings.source.clone(), link);
     for mut appends in arrivals {
         appends.retain(|append| append.is_current() && !link.is_shut_down());
-        appends.retain(|append| append.check_schema_ids(link, &mut local, &mut source));
+        appends.retain(
+            |append| match append.check_schema_ids(link, &mut local, &mut source) {
+                Ok(()) => true,
+                Err(error) => {
+                    append.record_failure(link, &error);
+                    false
+                }
+            },
+        );
         if appends.is_empty() {
             continue;
         }
@@ -156,6 +173,8 @@ pub(super) fn run(link: &ActiveLink, arrivals: &Receiver<Vec<PendingAppend>>) {
     }
 }
 
+/// Appends to all partitions in one request if that fits, and otherwise partition by partition.
+/// `bytes_max` caches the broker's limit for a request.
 fn append_all(
     link: &ActiveLink,
     client: &mut Client,
@@ -166,8 +185,12 @@ fn append_all(
         .iter()
         .map(|append| append.bytes.len() + FRAMING_BYTES)
         .sum();
-    let limit = bytes_max.map_or_else(|| client.mirror_bytes_max(), Ok)?;
-    if bytes > *bytes_max.insert(limit) {
+    let limit = match *bytes_max {
+        Some(limit) => limit,
+        None => client.mirror_bytes_max()?,
+    };
+    *bytes_max = Some(limit);
+    if bytes > limit {
         for append in appends {
             let outcome = append.append_in_runs(client, limit);
             append.record_outcome(link, client, outcome);
@@ -181,10 +204,10 @@ fn append_all(
         expected_end: append.expected_end.0,
         log_start: append.log_start.map_or(-1, |offset| offset.0),
         trim_before: -1,
-        records: Records::Bytes(&append.fetched.as_bytes()[append.bytes.clone()]),
+        records: Records::Bytes(append.batches()),
     });
-    // A leader that dies with uncommitted batches loses nothing: the next one fetches them again.
-    // But only committed records can be deleted.
+    // An append normally does not wait for the replicas: if this leader dies, the next one fetches
+    // the batches again. An append before a trim waits, because only committed records can go.
     let waits = appends.iter().any(|append| append.begins_before_log_start);
     let request = MirrorAppendRequest {
         timeout_ms: if waits { COMMIT_TIMEOUT_MS } else { 0 },

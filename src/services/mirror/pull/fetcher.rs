@@ -1,4 +1,4 @@
-//! Asks one broker of the source for the partitions that it leads.
+//! Fetches from one broker of the source, for the partitions that this broker leads.
 
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::{SyncSender, sync_channel};
@@ -25,18 +25,18 @@ use crate::link::{ActiveLink, lock, spawn};
 use crate::requests::now_ms;
 use crate::source::SourceClient;
 
-/// How long the source waits for records. A partition that is new to a fetcher waits as long.
+/// The `max.wait.ms` of a fetch. A newly assigned partition may wait this long for its first fetch.
 const WAIT_MS: i32 = 500;
 /// The pause of a fetcher whose partitions all wait for the dispatcher.
 const IDLE_PAUSE: Duration = Duration::from_millis(20);
 /// The size of one fetch. A round trip of 30 ms then allows 280 MB/s from each broker.
 const FETCH_BYTES_MAX: u64 = 8 << 20;
-/// The size of one fetch of each fetcher together. A link holds about four times as much.
+/// The sum of the fetch sizes of a link's fetchers. The link buffers about four times as much.
 const LINK_BYTES_MAX: u64 = 64 << 20;
-/// With a limit, a fetch takes the bytes of a tenth of a second, so that the flow is even.
+/// Under a bandwidth limit, a fetch takes a tenth of a second's bytes, so that the flow is even.
 const FETCHES_PER_SECOND: u64 = 10;
 
-/// This node's part of a link's bandwidth.
+/// This node's share of a link's bandwidth limit. All fetchers of the link draw from it.
 pub(super) struct Bandwidth {
     /// Bytes a second, or 0 for no limit.
     rate: AtomicU64,
@@ -57,9 +57,10 @@ impl Default for Bandwidth {
 }
 
 impl Bandwidth {
-    /// The node's part of the limit is its part of the partitions.
-    pub(super) fn set_node_share(&self, rate: u64, own: usize, in_all: i32) {
-        let part = u128::from(rate) * own as u128 / u128::from(in_all.unsigned_abs().max(1));
+    /// A node that leads 3 of the link's 12 partitions gets a quarter of the link's rate.
+    pub(super) fn set_node_share(&self, rate: u64, led_partitions: usize, total_partitions: i32) {
+        let total_partitions = u128::from(total_partitions.unsigned_abs().max(1));
+        let part = u128::from(rate) * led_partitions as u128 / total_partitions;
         self.rate.store(
             u64::try_from(part).unwrap_or(rate).max(1),
             Ordering::Relaxed,
@@ -74,12 +75,14 @@ impl Bandwidth {
         Some(self.rate.load(Ordering::Relaxed)).filter(|rate| *rate > 0)
     }
 
+    /// The `max.bytes` of one fetcher's next fetch.
     fn fetch_bytes(&self) -> i32 {
-        let in_all = self
+        let node_bytes = self
             .rate()
             .map_or(u64::MAX, |rate| rate / FETCHES_PER_SECOND);
-        let own = in_all.min(LINK_BYTES_MAX) / self.fetchers.load(Ordering::Relaxed) as u64;
-        i32::try_from(own.clamp(1, FETCH_BYTES_MAX)).unwrap_or(i32::MAX)
+        let fetchers = self.fetchers.load(Ordering::Relaxed) as u64;
+        let fetcher_bytes = node_bytes.min(LINK_BYTES_MAX) / fetchers;
+        i32::try_from(fetcher_bytes.clamp(1, FETCH_BYTES_MAX)).unwrap_or(i32::MAX)
     }
 
     /// Waits until the limit allows these bytes.
@@ -101,7 +104,7 @@ impl Bandwidth {
 type Assignment = Mutex<Vec<Arc<Slot>>>;
 type SlotRequests = Vec<(Arc<Slot>, SlotRequest)>;
 
-/// The dispatcher's handle of a fetcher. Its threads end when this is dropped.
+/// The dispatcher's handle of a fetcher. Dropping the handle ends the fetcher and its appender.
 pub(super) struct Fetcher(Arc<Assignment>);
 
 impl Fetcher {
@@ -138,12 +141,12 @@ struct FetchLoop {
     slots: Weak<Assignment>,
     bandwidth: Arc<Bandwidth>,
     deliveries: SyncSender<Vec<PendingAppend>>,
-    /// The partition that comes first in the next fetch: the one after the last that got bytes. So
-    /// one with a backlog starves no other.
+    /// The index of the slot that comes first in the next fetch: the one after the last slot that
+    /// got bytes. So a partition with a backlog cannot starve the others.
     first_slot: usize,
 }
 
-/// The slots whose next request is of one kind.
+/// The slots whose next request satisfies `is_wanted`, each with that request.
 fn next_requests(slots: &[Arc<Slot>], is_wanted: impl Fn(PullStep) -> bool) -> SlotRequests {
     let requests = |slot: &Arc<Slot>| {
         let request = slot
@@ -170,6 +173,7 @@ impl FetchLoop {
         }
     }
 
+    /// Sends each slot's next request to the source, with one request for all slots of a kind.
     fn run_round(&mut self, slots: &[Arc<Slot>]) -> Result<()> {
         self.compare_leader_epochs(&next_requests(slots, |step| {
             matches!(step, PullStep::Compare { .. })
@@ -186,7 +190,7 @@ impl FetchLoop {
         self.fetch(&requests)
     }
 
-    /// The source has refused a partition.
+    /// Counts that the source has refused a partition. The dispatcher then looks for its leader.
     fn record_refusal(&self, error: &MirrorError) {
         self.link.metrics.failures.increment(1);
         self.link.record_failure(error);
@@ -201,6 +205,7 @@ impl FetchLoop {
         }
     }
 
+    /// Sends `OffsetForLeaderEpoch`, to detect that the source has truncated its log (KIP-320).
     fn compare_leader_epochs(&mut self, requests: &SlotRequests) -> Result<()> {
         let to_query = |(slot, request): &(Arc<Slot>, SlotRequest)| match request.step {
             PullStep::Compare { current, last } => Some(EpochQuery {
@@ -219,7 +224,7 @@ impl FetchLoop {
             .request(|client| Ok(client.epoch_ends_at(None, &queries)?))?;
         let (ends, gaps) = ends.partial();
         for (slot, request) in requests {
-            // The leader may be another one.
+            // The leader may have changed, so its predecessor's end no longer counts.
             slot.state().known_end = None;
             match ends.get(&slot.partition) {
                 Some(&(epoch, end)) => {
@@ -232,6 +237,7 @@ impl FetchLoop {
         Ok(())
     }
 
+    /// Sends `ListOffsets`, to check that each slot's next offset lies within the source's log.
     fn check_log_ranges(&mut self, requests: &SlotRequests) -> Result<()> {
         let (ranges, gaps) = self.list_log_ranges(requests)?.partial();
         for (slot, request) in requests {
@@ -239,10 +245,9 @@ impl FetchLoop {
             slot.state().known_end = range.map(|range| range.end);
             match range {
                 Some(range) => {
-                    if slot
-                        .apply_response(*request, |it| it.pull.bounded(range.start, range.end))
-                        .is_none()
-                    {
+                    let applied =
+                        slot.apply_response(*request, |it| it.pull.bounded(range.start, range.end));
+                    if applied.is_none() {
                         self.link.wake_dispatcher();
                     }
                 }
@@ -253,8 +258,8 @@ impl FetchLoop {
         Ok(())
     }
 
-    /// Asks a new leader where its logs end. One that does not know yet is fetched from anyway, and
-    /// asked again in the next round.
+    /// Asks a new leader for its high watermarks. A partition for which the leader has none yet is
+    /// fetched anyway, and the next round asks again.
     fn refresh_known_ends(&mut self, requests: &SlotRequests) -> Result<()> {
         let unsure = requests
             .iter()
@@ -280,6 +285,7 @@ impl FetchLoop {
         })
     }
 
+    /// Sends one fetch request, and queues the new batches for the appender.
     fn fetch(&mut self, requests: &SlotRequests) -> Result<()> {
         let positions: Vec<_> = requests.iter().filter_map(fetch_position).collect();
         assert_eq!(
@@ -311,13 +317,13 @@ impl FetchLoop {
             self.first_slot += served;
             let bytes = appends.iter().map(|append| append.bytes.len()).sum();
             self.bandwidth.wait_for_quota(bytes, &self.link);
-            // The appender ends only after this thread.
+            // The send blocks while the appender is behind. The appender outlives this thread.
             let _ = self.deliveries.send(appends);
         }
         Ok(())
     }
 
-    /// What is to be appended of one partition's answer.
+    /// Advances a slot by its part of a fetch response. Returns what must be appended, if anything.
     fn handle_fetch_response(
         &self,
         slot: &Arc<Slot>,
@@ -349,16 +355,19 @@ impl FetchLoop {
             let before = state.pull.position();
             let bytes = state.pull.fetched(records, high_watermark, now_ms())?;
             let end = state.pull.position().end;
-            // An empty log moves to the end of an empty source.
+            // A response without batches matters in one case: the source's log is empty and begins
+            // beyond the local one. An empty append then moves the empty local log to that offset.
             if bytes.is_empty() && (end == state.queued_end || end < high_watermark) {
                 return Ok(None);
             }
             let log_start = before.epoch.is_none().then_some(before.end);
             let first = records.get(bytes.clone()).and_then(BatchHeader::read);
+            let expected_end = state.queued_end;
+            state.queued_end = end;
             Ok(Some(PendingAppend {
                 slot: Arc::clone(slot),
                 generation: state.generation,
-                expected_end: std::mem::replace(&mut state.queued_end, end),
+                expected_end,
                 log_start,
                 begins_before_log_start: first
                     .is_some_and(|first| Some(first.base_offset) < log_start),
@@ -369,8 +378,11 @@ impl FetchLoop {
     }
 }
 
-/// The offset at which a mirror has caught up, and stops watching for lost tombstones. A new leader
-/// may name an old high watermark in a fetch. So until it knows its end, there is one more record.
+/// The offset at which a mirror counts as caught up, and stops watching for lost tombstones.
+///
+/// A new leader may return an old high watermark in a fetch. For example, the fetch says 601 while
+/// 1,000 records are committed. So until `ListOffsets` has given a `known` end, the result is one
+/// more than the fetch says, which the mirror cannot reach.
 fn catch_up_offset(of_fetch: Offset, known: Option<Offset>) -> Offset {
     known.map_or(Offset(of_fetch.0.saturating_add(1)), |known| {
         known.max(of_fetch)

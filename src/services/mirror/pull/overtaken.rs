@@ -1,7 +1,9 @@
-//! Decides about a partition whose next records the source has deleted.
+//! Handles an **overtaken** partition: the source has deleted records before they were copied.
 //!
-//! A first copy begins with the records that are about to expire, so it may skip. It drops what it
-//! has, which the source has deleted too, and so its log has no hole. Later, a skip is a loss.
+//! A **first copy** is a partition that has never caught up. It begins with the records that are
+//! about to expire, so it may skip to the source's new log start. It then drops its own records,
+//! which the source has deleted too, and so its log has no gap. For a partition that has caught up
+//! once, a skip would be a loss of data, so its topic stops.
 
 use std::ops::Range;
 
@@ -18,34 +20,37 @@ use crate::status::{SkippedOffsets, TopicStatus};
 
 #[derive(Debug, PartialEq, Eq)]
 enum OvertakenAction {
-    /// The status does not know the partition yet.
+    /// The link's status does not have the partition yet.
     Wait,
+    /// Continue at the source's log start.
     Skip,
-    /// With an addition to the reason.
+    /// Stop the topic. The text is appended to the reason.
     Stop(&'static str),
 }
 
-/// What a log holds that later records may have been about.
+/// What in the local log may depend on the deleted records.
 #[derive(Debug, Clone, Copy)]
 enum Dependents {
     Nothing,
+    /// The topic is compacted, so a deleted tombstone may have been for a local key.
     Keys,
+    /// The marker of a transaction that is open here may be among the deleted records.
     OpenTransaction,
 }
 
 fn decide_action(
     topic_status: &TopicStatus,
-    (index, end): (i32, Offset),
+    index: i32,
+    local_end: Offset,
     dependents: Dependents,
 ) -> OvertakenAction {
     let Some(source_end) = topic_status.source_ends.get(&index) else {
         return OvertakenAction::Wait;
     };
+    // The offsets are compared too, because the status may not know yet of the catch-up.
+    let has_caught_up = !topic_status.first_copies.contains(&index) || local_end.0 >= *source_end;
     match dependents {
-        // The status may not know yet that the partition has caught up.
-        _ if !topic_status.first_copies.contains(&index) || end.0 >= *source_end => {
-            OvertakenAction::Stop("")
-        }
+        _ if has_caught_up => OvertakenAction::Stop(""),
         Dependents::Keys => OvertakenAction::Stop(", and tombstones may be among them"),
         Dependents::OpenTransaction => OvertakenAction::Stop(", and markers may be among them"),
         Dependents::Nothing => OvertakenAction::Skip,
@@ -53,6 +58,7 @@ fn decide_action(
 }
 
 impl Dispatcher {
+    /// Skips or stops each overtaken partition. One failure does not hold back the others.
     pub(super) fn resolve_overtaken(&mut self) -> Result<()> {
         let topics = self.link.topics();
         let mut slots: Vec<_> = lock(&self.link.slots).values().cloned().collect();
@@ -65,9 +71,7 @@ impl Dispatcher {
         if slots.is_empty() {
             return Ok(());
         }
-        let status =
-            status::read_link_status(self.local.client()?, &self.link.name, self.link.created_ms)?;
-        let status = status.unwrap_or_default();
+        let status = self.read_status()?;
         let mut outcome = Ok(());
         for slot in slots {
             let topic_status = status.topics.get(&*slot.partition.topic);
@@ -81,6 +85,7 @@ impl Dispatcher {
         outcome
     }
 
+    /// Does nothing while the appender still has batches of the slot.
     fn resolve_partition(&mut self, slot: &Slot, topic_status: &TopicStatus) -> Result<()> {
         let lost = {
             let state = slot.state();
@@ -96,7 +101,8 @@ impl Dispatcher {
         let dependents = self.find_dependents(slot, position)?;
         match decide_action(
             topic_status,
-            (slot.partition.index, position.log_end),
+            slot.partition.index,
+            position.log_end,
             dependents,
         ) {
             OvertakenAction::Wait => {}
@@ -127,6 +133,8 @@ impl Dispatcher {
             .map_or(Dependents::Nothing, |_| Dependents::Keys))
     }
 
+    /// Stores the skipped range for the link's notes, empties the local log, and continues after
+    /// `lost`.
     fn skip_deleted_offsets(
         &mut self,
         slot: &Slot,
@@ -151,7 +159,7 @@ impl Dispatcher {
             local.trim_mirror(partition, position.log_end)?;
         }
         tracing::info!(link = self.link.name, %partition, offset = lost.end.0, "a first copy skips to its source's log start");
-        // The next append moves the empty log, because only its first batch tells how far.
+        // The next append moves the empty log, because its first batch decides the exact offset.
         let mut state = slot.state();
         state.restart(position);
         state.pull.restart(PullPosition {
@@ -183,7 +191,7 @@ mod tests {
         ] {
             let found = format!(
                 "{:?}",
-                decide_action(&topic_status, (index, Offset(end)), dependents)
+                decide_action(&topic_status, index, Offset(end), dependents)
             );
             assert!(
                 found.contains(expected),

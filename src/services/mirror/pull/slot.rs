@@ -12,7 +12,7 @@ use streambus_rules::mirror_pull::{Pull, PullPosition, PullStep, PullStop};
 use crate::error::Result;
 use crate::link::lock;
 
-/// A partition that this node leads.
+/// The state of copying one partition that this node leads.
 pub(crate) struct Slot {
     pub(super) partition: TopicPartition,
     pub(super) local_id: TopicId,
@@ -21,29 +21,31 @@ pub(crate) struct Slot {
 }
 
 pub(crate) struct SlotState {
+    /// Decides the next request to the source, and checks each response.
     pub(crate) pull: Pull,
     /// Whether the source lacks this partition. After a failback the mirror may have more.
     pub(crate) is_missing_at_source: bool,
     /// Grows with each restart. Requests and batches of an earlier generation are dropped.
     pub(super) generation: u64,
-    /// Where the log ends after all that was given to an appender.
+    /// The log end offset once the appender has appended all queued batches.
     pub(super) queued_end: Offset,
-    /// Where it ended after the last append.
+    /// The log end offset after the last successful append.
     pub(super) appended_end: Offset,
-    /// An end that the source's present leader has vouched for.
+    /// A high watermark that the source's current leader has returned from `ListOffsets`.
     pub(super) known_end: Option<Offset>,
-    /// Set after a failed append, until the dispatcher has asked where the log ends.
+    /// Set after a failed append, until the dispatcher has read the log end offset again.
     pub(super) needs_position: bool,
-    /// A failed append is not repeated before this time, because each attempt fetches again.
+    /// A failed append is not retried before this time, because each retry fetches again.
     pub(super) retry_at: Instant,
     /// Why the topic must stop.
     pub(super) stop_reason: Option<String>,
-    /// The next offsets, if the source has deleted them. The dispatcher skips them, or stops.
+    /// The offsets that the source deleted before they were copied. The dispatcher either skips
+    /// them or stops the topic.
     pub(super) overtaken: Option<Range<Offset>>,
 }
 
-/// A request for a slot. Its answer counts only if the slot still waits for it: when the source's
-/// leader moves, two fetchers have the slot for a moment.
+/// A request to the source for one slot. The response counts only if the slot still needs this same
+/// request: when the source's leader moves, two fetchers have the slot for a moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct SlotRequest {
     generation: u64,
@@ -87,7 +89,8 @@ impl Slot {
         lock(&self.state)
     }
 
-    /// Applies the answer to a request. `None` if it came too late, or stops the partition.
+    /// Runs `apply` for the response to `request`. Returns `None` if the response is out of date,
+    /// or if `apply` fails. A failure is stored in the slot for the dispatcher.
     pub(super) fn apply_response<T>(
         &self,
         request: SlotRequest,
@@ -97,13 +100,12 @@ impl Slot {
         if state.next_request() != Some(request) {
             return None;
         }
-        let outcome = apply(&mut state);
-        outcome
-            .map_err(|stop| match stop {
-                PullStop::Overtaken(lost) => state.overtaken = Some(lost),
-                stop => state.stop_reason = Some(stop.to_string()),
-            })
-            .ok()
+        match apply(&mut state) {
+            Ok(value) => return Some(value),
+            Err(PullStop::Overtaken(lost)) => state.overtaken = Some(lost),
+            Err(stop) => state.stop_reason = Some(stop.to_string()),
+        }
+        None
     }
 }
 
@@ -119,11 +121,13 @@ impl SlotState {
         (!needs_dispatcher).then_some(SlotRequest { generation, step })
     }
 
-    /// Goes on where the log really ends.
+    /// Continues at the actual end of the local log. Discards all requests and batches in flight.
     pub(super) fn restart(&mut self, position: MirrorPosition) {
         self.pull.restart(pull_position(position));
         self.generation += 1;
-        (self.queued_end, self.appended_end) = (position.log_end, position.log_end);
-        (self.needs_position, self.overtaken) = (false, None);
+        self.queued_end = position.log_end;
+        self.appended_end = position.log_end;
+        self.needs_position = false;
+        self.overtaken = None;
     }
 }

@@ -13,13 +13,13 @@ use crate::error::{MirrorError, Result};
 use crate::read::{BatchReader, TransactionStarts};
 use crate::tail_file::RecordLine;
 
-/// See the module.
+/// The end of one partition's log that a rewind removes.
 pub(crate) struct RewoundTail {
     /// From the first commit after the cut to the end of the log.
     pub(crate) removed: Range<Offset>,
-    /// The transactions that are open where the log ends afterwards.
+    /// The transactions that are open at the new end of the log.
     pub(crate) open: TransactionStarts,
-    /// The removed markers, each with whether it commits.
+    /// The removed markers by producer and offset: `true` for a commit, `false` for an abort.
     markers: BTreeMap<(ProducerId, Offset), bool>,
 }
 
@@ -29,11 +29,12 @@ fn transactional_producer(batch: &BatchView<'_>) -> Option<ProducerId> {
 }
 
 impl RewoundTail {
-    /// Reads a range that begins before each transaction that is open at the cut. `None` if no
-    /// transaction commits after the cut.
+    /// Finds the tail by reading `range`, which must include the start of each transaction that is
+    /// open at `cut`. `None` if no transaction commits after the cut.
     pub(super) fn find(
         client: &mut Client,
-        (partition, range): (&TopicPartition, Range<Offset>),
+        partition: &TopicPartition,
+        range: Range<Offset>,
         cut: Offset,
     ) -> Result<Option<RewoundTail>> {
         let mut first_commit = None;
@@ -42,8 +43,8 @@ impl RewoundTail {
         let mut markers = BTreeMap::new();
         let mut reader = BatchReader::new(client, partition, range.start.min(end)..end);
         while let Some(batch) = reader.next_batch()? {
-            let (Some(producer), offset) = (transactional_producer(&batch), batch.base_offset())
-            else {
+            let offset = batch.base_offset();
+            let Some(producer) = transactional_producer(&batch) else {
                 continue;
             };
             let marker = EndTransactionMarker::of_batch(&batch).ok().flatten();
@@ -51,11 +52,18 @@ impl RewoundTail {
             if commits == Some(true) && offset >= cut {
                 first_commit.get_or_insert(offset);
             }
-            match (first_commit, commits) {
-                (None, None) => drop(open.entry(producer).or_insert(offset)),
-                (None, Some(_)) => drop(open.remove(&producer)),
-                (Some(_), Some(commits)) => drop(markers.insert((producer, offset), commits)),
-                (Some(_), None) => {}
+            let is_in_tail = first_commit.is_some();
+            match commits {
+                Some(commits) if is_in_tail => {
+                    markers.insert((producer, offset), commits);
+                }
+                Some(_) => {
+                    open.remove(&producer);
+                }
+                None if is_in_tail => {}
+                None => {
+                    open.entry(producer).or_insert(offset);
+                }
             }
         }
         Ok(first_commit.map(|start| RewoundTail {
@@ -65,8 +73,9 @@ impl RewoundTail {
         }))
     }
 
-    /// Hands on a line for each record that readers lose: those that are removed, unless they were
-    /// aborted, and the earlier ones of their transactions.
+    /// Calls `emit` with a line for each record that consumers lose. These are the records of the
+    /// tail, and the earlier records of the transactions that are open where the tail begins.
+    /// Records that the source has aborted are left out.
     pub(super) fn for_each_lost_record(
         &self,
         client: &mut Client,
@@ -83,8 +92,9 @@ impl RewoundTail {
         while let Some(batch) = reader.next_batch()? {
             let producer = transactional_producer(&batch);
             let offset = batch.base_offset();
-            let begun = producer.and_then(|id| self.open.get(&id));
-            let stays = offset < start && begun.is_none_or(|first| offset < *first);
+            let transaction_start = producer.and_then(|id| self.open.get(&id));
+            let stays = offset < start && transaction_start.is_none_or(|first| offset < *first);
+            // `None` outside of a transaction. `Some(None)` if the transaction has no marker yet.
             let ending = producer.map(|id| self.markers.range((id, offset)..(id, end)).next());
             let is_aborted = matches!(ending, Some(Some((_, false))));
             if stays || is_aborted || batch.attributes().is_control() {

@@ -1,26 +1,31 @@
-//! Narrows the ACLs of a source to what a link covers. It has no I/O.
+//! Narrows the ACLs of a source to what a link covers, without any I/O.
 //!
-//! No copy reaches a name of this cluster's own, and each deny reaches as far as any copied allow.
+//! No copied ACL may match a name that belongs to this cluster alone. And each copied deny must
+//! reach as far as the copied allows, wherever the original deny did. For example:
+//!
+//! 1. The source allows a user to read the prefix `a`. The link copies the topics `ab.*`.
+//! 2. The copy allows the prefix `ab`.
+//! 3. If this cluster has its own topic `abc`, the copy names each mirrored topic instead.
 
 use std::collections::BTreeSet;
 
 use streambus_proto::acl::{Acl, PatternType, Permission, ResourceType, WILDCARD};
 
-use crate::pattern::Scope;
+use crate::pattern::{ExpressionScope, Scope};
 
 /// What a link covers of one kind of resource.
 #[derive(Debug, Default)]
 pub(super) struct Coverage {
-    /// Where it selects names, and whether it selects all of those.
-    pub(super) selected: Vec<(Scope, bool)>,
+    /// The scope of each expression that selects names.
+    pub(super) selected: Vec<ExpressionScope>,
     pub(super) excluded: Vec<Scope>,
-    /// The names that it has.
+    /// The existing names that the link copies.
     pub(super) mirrored: BTreeSet<String>,
-    /// The names of this cluster's own.
+    /// The names that belong to this cluster alone.
     pub(super) local_only: BTreeSet<String>,
 }
 
-/// What stands for one ACL.
+/// The scopes of the ACLs that replace one ACL of the source.
 #[derive(Debug, Default)]
 pub(super) struct NarrowedAcl {
     pub(super) scopes: Vec<Scope>,
@@ -49,6 +54,7 @@ pub(super) fn with_scope(acl: &Acl, scope: Scope) -> Acl {
     }
 }
 
+/// The names that lie in a scope.
 pub(super) fn names_within<'n>(
     names: &'n BTreeSet<String>,
     scope: &'n Scope,
@@ -60,14 +66,15 @@ pub(super) fn names_within<'n>(
 }
 
 impl Coverage {
-    /// For a deny, `allowed` has the scopes of all copied allows.
+    /// The parts of an ACL's scope that the link covers. For a deny, `allowed` has the scopes of
+    /// all copied allows.
     pub(super) fn narrow(&self, acl: &Acl, allowed: &BTreeSet<Scope>) -> NarrowedAcl {
         let own = scope_of(acl);
         let denies = acl.permission == Permission::Deny;
         let mut found = BTreeSet::new();
         let mut narrowed = NarrowedAcl::default();
-        for (selected, is_exact) in &self.selected {
-            let Some(scope) = own.intersection(selected) else {
+        for selected in &self.selected {
+            let Some(scope) = own.intersection(&selected.scope) else {
                 continue;
             };
             let is_covered = match &scope {
@@ -75,7 +82,7 @@ impl Coverage {
                 // This cluster may create a topic of that name itself.
                 Scope::Name(_) if acl.resource_type == ResourceType::Topic => false,
                 _ => {
-                    *is_exact
+                    selected.is_exact
                         && self
                             .excluded
                             .iter()
@@ -88,7 +95,7 @@ impl Coverage {
                 narrowed.omits_future_names = true;
             }
         }
-        // A group may be called like the wildcard.
+        // A group may be named `*`. An ACL with that name would match all groups.
         found.extend(
             names_within(&self.mirrored, &own)
                 .filter(|name| *name != WILDCARD && !name.is_empty())
@@ -98,7 +105,8 @@ impl Coverage {
         if denies {
             found.extend(allowed.iter().filter_map(|scope| own.intersection(scope)));
         }
-        // Prefixes come first, and a shorter one before those that it includes.
+        // Drops each scope that a prefix includes. The set has the prefixes first, and each prefix
+        // before the longer ones that it includes.
         for scope in found {
             if !narrowed
                 .scopes
@@ -132,7 +140,7 @@ mod tests {
             operation: AclOperation::Read,
             permission,
         };
-        with_scope(&any, scopes(text).remove(0).0)
+        with_scope(&any, scopes(text).remove(0).scope)
     }
 
     #[test]
@@ -158,7 +166,7 @@ mod tests {
                 };
                 let coverage = Coverage {
                     selected: scopes(topics),
-                    excluded: scopes(exclude).into_iter().map(|it| it.0).collect(),
+                    excluded: scopes(exclude).into_iter().map(|it| it.scope).collect(),
                     mirrored: with(1).filter(|name| selects(name)).collect(),
                     local_only: with(2).collect(),
                 };
