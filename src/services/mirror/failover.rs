@@ -142,9 +142,7 @@ impl Failover<'_> {
         let name = self.name;
         let mirrors = latest_mirrors(client, false)?;
         matching_topics(&mirrors, name, self.topics)?;
-        self.require_status(client)?;
-        await_status(client, name);
-        let before = last_status(client, name, &mirrors);
+        let before = self.require_status(client, &mirrors)?;
         let options = find_link(&mirrors, name)
             .and_then(LinkOptions::from_link)
             .ok();
@@ -183,16 +181,23 @@ impl Failover<'_> {
         build_report(client, name, self.topics, &status, Some(prepared))
     }
 
-    /// Refuses a user who may not read the status topic. Without the cut in the status, the
-    /// failover would tear transactions although the user has not allowed that.
-    fn require_status(&self, client: &mut Client) -> Result<()> {
-        if self.allows_torn || !status::is_read_denied(client) {
-            return Ok(());
+    /// Reads the link's status, which has the last whole cut. Without the cut, the failover would
+    /// tear transactions, so an unreadable status is an error unless the user allows that.
+    fn require_status(&self, client: &mut Client, mirrors: &Mirrors) -> Result<LinkStatus> {
+        if !self.allows_torn && status::is_read_denied(client) {
+            return Err(MirrorError::Conflict(format!(
+                "the user may not read {}, which has the link's last whole cut, so nothing has switched; allow read on it and on the mirrored topics, or accept torn transactions with --allow-torn",
+                status::STATUS_TOPIC
+            )));
         }
-        Err(MirrorError::Conflict(format!(
-            "the user may not read {}, which has the link's last whole cut, so nothing has switched; allow read on it and on the mirrored topics, or accept torn transactions with --allow-torn",
-            status::STATUS_TOPIC
-        )))
+        await_status(client, self.name);
+        match status::read(client, self.name) {
+            Err(error) if !self.allows_torn => Err(MirrorError::Conflict(format!(
+                "{}, which has the link's last whole cut, cannot be read ({error}), so nothing has switched; start a node with a replica of it, or accept torn transactions with --allow-torn",
+                status::STATUS_TOPIC
+            ))),
+            stored => Ok(complete_status(stored, self.name, mirrors)),
+        }
     }
 
     /// Stops the topics, plans their rewind to the last whole cut, and moves their groups there.
@@ -330,16 +335,25 @@ fn await_status(client: &mut Client, name: &str) {
     }
 }
 
-/// The link's stored status, with the reasons of the stopped topics. A switch works without a
-/// status, so an unreadable one becomes an empty one with a note.
+/// The link's stored status, with the reasons of the stopped topics.
 fn last_status(client: &mut Client, name: &str, mirrors: &Mirrors) -> LinkStatus {
+    complete_status(status::read(client, name), name, mirrors)
+}
+
+/// Adds the reasons of the stopped topics to a stored status. A status that is missing or
+/// unreadable becomes an empty one with a note.
+fn complete_status(
+    stored: Result<Option<LinkStatus>>,
+    name: &str,
+    mirrors: &Mirrors,
+) -> LinkStatus {
     let unknown = |why: String| LinkStatus {
         notes: vec![format!(
             "the link's status is not known ({why}), so topics may be missing, and any group may be ahead of what it wrote"
         )],
         ..LinkStatus::default()
     };
-    let mut status = match status::read(client, name) {
+    let mut status = match stored {
         Ok(Some(status)) => status,
         Ok(None) => unknown("it has none yet".to_owned()),
         Err(error) => unknown(error.to_string()),

@@ -69,3 +69,35 @@ fn overtake_the_first_copy(source: &Side, mirror: &Broker) {
     let wanted = records(source.broker(), "expiring");
     eventually("it begins again", || records(mirror, "expiring") == wanted);
 }
+
+#[test]
+fn a_failover_that_cannot_read_its_cut_switches_nothing_unless_it_may_tear() {
+    let source = Side::new();
+    source.good("topic create t -p 1");
+    source.write("t", "a");
+    let site = Site::new(PROGRAM);
+    let mut nodes = site.cluster("node.cores=1");
+    let line = |broker: &Broker, words: &str| format!("{words} -b {}", broker.core);
+    eventually("all nodes run", || {
+        site.run(&line(&nodes[0], "cluster health")).code == Some(0)
+    });
+    let create_status = "topic create _mirrors -p 1 -r 1 -c cleanup.policy=compact";
+    site.good(&line(&nodes[0], create_status));
+    let link = format!("mirror create dr --source=127.0.0.1:{}", source.port);
+    site.good(&line(&nodes[0], &link));
+    let wanted = records(source.broker(), "t");
+    eventually("the topic is copied", || records(&nodes[0], "t") == wanted);
+    let view = client(nodes[0].core).metadata(Some(&["_mirrors"])).unwrap();
+    let leader = view.topics[0].partitions[&0].leader.unwrap();
+    nodes
+        .remove(usize::try_from(leader.0 / 1_000).unwrap())
+        .stop();
+
+    let refused = site.run(&line(&nodes[0], "mirror failover dr"));
+    assert_eq!(refused.code, Some(1), "{refused:?}");
+    assert!(refused.errors.contains("--allow-torn"), "{refused:?}");
+    let produce = || run(nodes[0].core, &["topic", "produce", "t"], b"b\n").code;
+    assert_eq!(produce(), Some(1), "the topic is still a mirror");
+    site.good(&line(&nodes[0], "mirror failover dr --allow-torn"));
+    assert_eq!(produce(), Some(0));
+}

@@ -9,8 +9,8 @@ use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Failback, Failover, JobKind, JobProgress, JobRequest, JobState, JobStatus, LinkSettings,
-    LinkSpec, LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job, describe,
-    job_status, promotion, settings_of, unfreeze,
+    LinkSpec, LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job,
+    describe, job_status, promotion, settings_of, unfreeze,
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
