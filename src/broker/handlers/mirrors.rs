@@ -298,7 +298,7 @@ pub(crate) async fn mirror_append(
         if !has_caught_up && resolve().is_ok_and(|topic| !is_ready(topic)) {
             if let Err(code) = call.catch_up().await {
                 let refused = request.partitions.iter();
-                let refused = refused.map(|one| result(&one, (Err(code.into()), None)));
+                let refused = refused.map(|one| result(&one, Err(code)));
                 return Ok(appended(refused.collect()));
             }
             has_caught_up = true;
@@ -308,7 +308,7 @@ pub(crate) async fn mirror_append(
             places.push(results.len());
             items.push(item);
         });
-        results.push(result(&one, (outcome.map_err(Into::into), None)));
+        results.push(result(&one, outcome));
     }
     for (place, outcome) in places.into_iter().zip(call.append_mirrored(items).await) {
         steps.next().await;
@@ -344,22 +344,29 @@ fn item(
     })
 }
 
-fn result(one: &MirrorAppendPartition<'_>, outcome: MirrorOutcome) -> MirrorAppendResult<'static> {
+fn result(
+    one: &MirrorAppendPartition<'_>,
+    admitted: Result<(), ErrorCode>,
+) -> MirrorAppendResult<'static> {
     let mut result = MirrorAppendResult {
         topic_id: one.topic_id,
         partition: one.partition,
         ..MirrorAppendResult::default()
     };
+    let outcome = MirrorOutcome {
+        result: admitted.map_err(Into::into),
+        position: None,
+    };
     fill(&mut result, outcome);
     result
 }
 
-fn fill(result: &mut MirrorAppendResult<'static>, (appended, position): MirrorOutcome) {
-    if let Err(AppendRefusal { code, message, .. }) = appended {
+fn fill(result: &mut MirrorAppendResult<'static>, outcome: MirrorOutcome) {
+    if let Err(AppendRefusal { code, message, .. }) = outcome.result {
         result.error_code = code.into();
         result.error_message = (!message.is_empty()).then(|| message.into());
     }
-    if let Some(position) = position {
+    if let Some(position) = outcome.position {
         result.log_start = position.log_start.0;
         result.log_end = position.log_end.0;
         result.last_epoch = position.last_epoch.map_or(-1, |epoch| epoch.0);

@@ -1,11 +1,15 @@
 //! Appending: from a produced batch to a committed one.
 //!
 //! There are two steps. [`append_here`] checks each batch and gives it to its lane.
-//! [`Appender::committed`] waits for the sync that covers it; many requests share one sync.
+//! [`Appender::committed_in_stages`] waits for the sync that covers the batch. Many requests share
+//! one sync.
 //!
-//! Two things can delay the first step, and each has a queue that keeps batches in order. A batch
-//! whose records must be scanned waits in the line of its partition. A batch that finds its lane
-//! full waits in the line of the lane. Further queues are in `verify.rs` and `scans.rs`.
+//! Two things can delay the first step. Each has a [`Line`], a queue that keeps batches in order:
+//!
+//! * A batch whose records must be scanned waits in the line of its partition.
+//! * A batch whose lane is full waits in the line of the lane.
+//!
+//! `verify.rs` and `scans.rs` have further queues.
 
 mod commit;
 mod races;
@@ -34,7 +38,9 @@ use super::commit_times::CommitTimes;
 use super::conditions::conditions_at_once;
 use super::hosted::{HostedPartition, Partitions};
 use super::image::CoreImage;
-use super::inspect::{InspectionOutcome, SoundBatch, coordinated, inspect, too_large};
+use super::inspect::{
+    InspectionOutcome, SoundBatch, inspect, inspect_coordinator_batch, too_large,
+};
 use super::lease::NodeLease;
 use super::lifecycle::Lifecycle;
 use super::parts::BaseParts;
@@ -49,67 +55,79 @@ use super::waiters::End;
 use super::{LongWork, Shard, verify};
 use crate::error;
 
-/// The most small batches of one request that are decompressed at once, about half a millisecond
-/// for all. Further ones wait in line.
+/// The most small batches of one request that are scanned without a yield, in about half a
+/// millisecond together. Further batches wait in the lines of their partitions.
 const SCANS_AT_ONCE_MAX: usize = 5;
 
 /// The bytes of batches that are checked and appended without a yield, in about half a millisecond.
 /// Most clients send no larger requests. One batch is never split.
 const STEP_BYTES: usize = 1 << 20;
-/// What a batch costs besides its bytes, counted as bytes.
-const BATCH_BYTES: usize = 1 << 10;
+/// The fixed cost of a batch, which counts towards [`STEP_BYTES`] in addition to its size.
+const BATCH_OVERHEAD_BYTES: usize = 1 << 10;
 
-/// The state of a batch after it was handed in.
+/// The state of a batch after the first step of its append.
 #[derive(Debug)]
 pub(super) enum AppendState {
-    /// Refused; nothing of it was appended.
+    /// The batch was refused. None of its records was appended.
     Refused(AppendRefusal),
-    /// In the log.
+    /// The batch is in the log. For a duplicate, the original is.
     Committing {
-        /// When the answer is valid.
+        /// What the partition must reach before the client gets the receipt.
         goal: Goal,
         /// The answer for the client.
-        appended: AppendReceipt,
+        receipt: AppendReceipt,
     },
-    /// As `Committing`, for a repeated batch whose answer needs a look at the log.
-    Repeated(Box<Repetition>),
+    /// As `Committing`, for a duplicate that can be answered only after a read of the log.
+    Duplicate(Box<DuplicateLookup>),
 }
 
-/// The goal and the answer of an original, and its producer if its transaction has ended.
-type Repetition = (Goal, AppendReceipt, Option<ProducerId>);
+/// A batch that its producer has sent again, and whose original must be looked up in the log: for
+/// its `LogAppendTime`, or for the outcome of its transaction.
+#[derive(Debug)]
+pub(super) struct DuplicateLookup {
+    /// What the original waits for.
+    goal: Goal,
+    /// The receipt of the original, still without its append time.
+    receipt: AppendReceipt,
+    /// The producer, if the transaction of the original has ended. It may have been aborted.
+    ended_transaction_of: Option<ProducerId>,
+}
 
-/// What a partition must reach before something in its log is acknowledged.
+/// The offset that a partition must reach before a batch or a marker is acknowledged.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Goal {
     pub(super) key: PartitionKey,
-    /// The epoch under which this core leads the partition. Another leader may cut the log.
+    /// The leader epoch of the append. The wait fails if this core has not led ever since, because
+    /// another leader may have truncated the log.
     pub(super) leader_epoch: LeaderEpoch,
+    /// Which end of the partition must reach `offset`.
     pub(super) end: End,
+    /// The offset after the last record of the batch.
     pub(super) offset: Offset,
     /// When to give up waiting for other nodes.
     pub(super) deadline: Option<Instant>,
 }
 
-/// A batch that was handed in.
+/// A batch whose first step has begun.
 #[derive(Debug)]
 pub(super) enum AppendProgress {
-    /// It is in the log, or refused.
+    /// The batch is in the log, or refused.
     Done(AppendState),
-    /// It waits in a line: its lane is full, or its records or those of an earlier batch are being
-    /// scanned. It stays in line when its client disconnects, because later batches of the same
-    /// producer may follow it.
+    /// The batch waits in a line: for room in its lane, for a scan of its records, for the
+    /// verification of its transaction, or behind an earlier batch. It stays in line when its
+    /// client disconnects, because later batches of the same producer may follow it.
     InLine(LastingTask<AppendState>),
 }
 
-/// A batch that passed the first checks, its lane, and the line of its partition.
+/// A batch that has passed [`Appender::check_batch`], with the checks that remain.
 pub(super) struct CheckedBatch {
     pub(super) inspected: InspectionOutcome,
-    /// What its records must still pass.
+    /// The checks of schemas or of the tenant that its records must still pass.
     validation: Option<Rc<TopicValidation>>,
-    /// Whether the conditions of its records must still be read.
-    lacks_conditions: bool,
+    /// Whether the topic has `append.conditions`, and the records' headers must still be read.
+    has_unread_conditions: bool,
     lane: Rc<Lane>,
-    line: Rc<Line>,
+    partition_line: Rc<Line>,
 }
 
 impl AppendState {
@@ -119,10 +137,10 @@ impl AppendState {
 }
 
 impl AppendProgress {
-    /// Resolves once it is in the log or refused.
+    /// Waits until the batch is in the log or refused.
     pub(super) async fn done(self) -> AppendState {
         match self {
-            AppendProgress::Done(pending) => pending,
+            AppendProgress::Done(state) => state,
             AppendProgress::InLine(task) => task.await,
         }
     }
@@ -132,7 +150,7 @@ impl AppendProgress {
 pub(super) struct Appender {
     /// The queue of appends that other cores have sent. A later one must not overtake a large one.
     remote_appends: Rc<Line>,
-    /// For the stages of traced requests.
+    /// The times of recent commits, from which a traced request gets its stages.
     commit_times: CommitTimes,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -168,74 +186,79 @@ impl Appender {
         }
     }
 
-    /// Appends a batch that passed the first checks, or puts it into a line.
-    pub(super) fn begin_judged(
+    /// Appends a checked batch at once if nothing delays it. Otherwise queues the batch, and spawns
+    /// a task that appends it in its turn.
+    pub(super) fn append_or_queue(
         self: &Rc<Self>,
         item: &AppendItem,
-        judged: CheckedBatch,
+        checked: CheckedBatch,
     ) -> AppendProgress {
         let CheckedBatch {
             inspected,
             validation,
-            lacks_conditions,
+            has_unread_conditions,
             lane,
-            line,
-        } = judged;
+            partition_line,
+        } = checked;
         let appender = Rc::clone(self);
-        let mut is_next = line.is_empty();
-        let mut lane_is_free = lane.line().is_empty();
+        let mut is_next_in_partition = partition_line.is_empty();
+        let mut is_next_in_lane = lane.line().is_empty();
         if planted::on("overtake-the-line") {
-            (is_next, lane_is_free) = (true, true);
+            is_next_in_partition = true;
+            is_next_in_lane = true;
         }
         match inspected {
+            // The usual case: all checks are done, so only a full lane can delay the batch.
             InspectionOutcome::Sound(batch)
-                if is_next && validation.is_none() && !lacks_conditions =>
+                if is_next_in_partition && validation.is_none() && !has_unread_conditions =>
             {
-                if lane_is_free && let Ok(pending) = self.try_append(item, &batch) {
-                    return AppendProgress::Done(pending);
+                if is_next_in_lane && let Ok(state) = self.try_append(item, &batch) {
+                    return AppendProgress::Done(state);
                 }
                 let place = lane.line().join();
                 let item = item.clone();
-                let turn =
+                let task =
                     spawn(async move { appender.append_from_line(&item, &batch, place).await });
-                AppendProgress::InLine(turn.lasting())
+                AppendProgress::InLine(task.lasting())
             }
             inspected => {
-                let place = line.join();
+                let place = partition_line.join();
                 let item = item.clone();
-                let turn = spawn(async move {
+                let task = spawn(async move {
                     place.first().await;
-                    // Boxed, so that the batches of other topics do not carry its state.
+                    // The validation is boxed, so that the tasks of other topics stay small.
                     if let Some(topic) = validation
                         && let Err(refusal) =
                             Box::pin(appender.validation.validate(&item, topic, &lane)).await
                     {
-                        return appender.not_validated(&item, &inspected, refusal);
+                        return appender.refuse_unvalidated(&item, &inspected, refusal);
                     }
                     let mut conditions = None;
-                    if lacks_conditions {
+                    if has_unread_conditions {
                         match Box::pin(appender.read_conditions(&item, &lane)).await {
                             Ok(read) => conditions = Some(read),
                             Err(refusal) => return AppendState::Refused(refusal),
                         }
                     }
-                    let looked = (inspected, conditions);
-                    appender.append_after_look(&item, looked, &lane).await
+                    appender
+                        .scan_and_append(&item, inspected, conditions, &lane)
+                        .await
                 });
-                AppendProgress::InLine(turn.lasting())
+                AppendProgress::InLine(task.lasting())
             }
         }
     }
 
-    /// Checks the batch by itself and against the topic's settings. Called once a batch, since it
-    /// reads all of its bytes.
-    fn judge(
+    /// Checks a batch for damage, and against the topic's settings. Producer epochs and sequences
+    /// are checked later, in [`Appender::try_append`]. Call this once for each batch, because the
+    /// checksum reads all its bytes.
+    fn check_batch(
         &self,
         item: &AppendItem,
         scans_left: &mut usize,
     ) -> Result<CheckedBatch, AppendRefusal> {
         let Some(led) = self.partitions.led(item.key) else {
-            return Err(self.not_led(item));
+            return Err(self.refuse_as_not_leader(item));
         };
         if let Some(refusal) = mirror_refusal(&led) {
             return Err(refusal);
@@ -245,15 +268,24 @@ impl Appender {
                 return Err(ErrorCode::InvalidTopicException.into());
             }
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
-                let fits = led.lane().batch_bytes_max();
-                inspect(&item.records, led.settings(), fits, wall_ms(), scans_left)?
+                let file_bytes_max = led.lane().batch_bytes_max();
+                inspect(
+                    &item.records,
+                    led.settings(),
+                    file_bytes_max,
+                    wall_ms(),
+                    scans_left,
+                )?
             }
-            AppendOrigin::Coordinator(_) => InspectionOutcome::Sound(coordinated(&item.records)?),
+            AppendOrigin::Coordinator(_) => {
+                InspectionOutcome::Sound(inspect_coordinator_batch(&item.records)?)
+            }
         };
-        let mut lacks_conditions = led.conditions.is_on();
-        if lacks_conditions {
-            // Before the coordinator hears of the partition: its marker would take an offset.
-            let mut is_transactional = inspected.transactional().is_some();
+        let mut has_unread_conditions = led.conditions.is_on();
+        if has_unread_conditions {
+            // Refuse a transactional batch before its verification adds the partition to the
+            // transaction. Otherwise the transaction's marker would take an offset here.
+            let mut is_transactional = inspected.transactional_facts().is_some();
             if planted::on("conditions-in-transactions") {
                 is_transactional = false;
             }
@@ -262,21 +294,24 @@ impl Appender {
             }
             if let InspectionOutcome::Sound(batch) = &mut inspected {
                 batch.conditions = conditions_at_once(&item.records);
-                lacks_conditions = batch.conditions.is_none();
+                has_unread_conditions = batch.conditions.is_none();
             }
         }
+        let validation = led.validation().cloned();
+        let validation =
+            validation.filter(|topic| !led.is_internal() && !passes_at_once(topic, &item.records));
         Ok(CheckedBatch {
             inspected,
-            lacks_conditions,
-            validation: { led.validation().cloned() }
-                .filter(|topic| !led.is_internal() && !passes_at_once(topic, &item.records)),
+            has_unread_conditions,
+            validation,
             lane: Rc::clone(led.lane()),
-            line: Rc::clone(led.line()),
+            partition_line: Rc::clone(led.line()),
         })
     }
 
-    /// Whether another leader may have taken over. Then a refusal that rests on this log must not
-    /// be final: its producer would give up a sound batch.
+    /// Whether another leader may have taken over, so that this log may lack its records. A refusal
+    /// that depends on this log must then be retriable. Otherwise the producer would give up a
+    /// valid batch.
     fn may_miss_records(&self, led: &HostedPartition) -> bool {
         if planted::on("refuse-in-doubt") {
             return false;
@@ -284,9 +319,9 @@ impl Appender {
         self.lease.certainty_of(led) != Certainty::Sure
     }
 
-    /// Refuses a batch that has not passed validation. If its producer will send it again, no later
-    /// batch may take its place.
-    fn not_validated(
+    /// Refuses a batch that has not passed validation. If the refusal is retriable and the batch
+    /// was the next of its producer, no later batch may take its place.
+    fn refuse_unvalidated(
         &self,
         item: &AppendItem,
         inspected: &InspectionOutcome,
@@ -296,24 +331,26 @@ impl Appender {
             && let Some(facts) = inspected.facts()
             && let Some(mut led) = self.partitions.led_mut(item.key)
             && let Admission::Append { .. } =
-                admission(&led.partition, item.origin, &facts, usize::MAX)
+                admit_batch(&led.partition, item.origin, &facts, usize::MAX)
         {
-            return self.put_off(&mut led, item, &facts, refusal);
+            return self.refuse_for_retry(&mut led, item, &facts, refusal);
         }
         AppendState::Refused(refusal)
     }
 
-    /// Appends the first batch in the line of its partition, after a scan of its records if that is
-    /// needed.
-    async fn append_after_look(
+    /// Appends the first batch in the line of its partition. Scans its records first, if
+    /// [`inspect`] has left that undone. `conditions` are those that were read in the line.
+    async fn scan_and_append(
         &self,
         item: &AppendItem,
-        (inspected, conditions): (InspectionOutcome, Option<Box<BatchConditions>>),
+        inspected: InspectionOutcome,
+        conditions: Option<Box<BatchConditions>>,
         lane: &Rc<Lane>,
     ) -> AppendState {
-        let (mut batch, _turn) = match inspected {
+        // The turn bounds the memory of scans, so it is held until the batch is in the log.
+        let (mut batch, _scan_turn) = match inspected {
             InspectionOutcome::Sound(batch) => (batch, None),
-            InspectionOutcome::Unseen(inspection) => {
+            InspectionOutcome::NeedsScan(inspection) => {
                 let scan = self.scans.scan(item.connection, &inspection, lane);
                 match scan.await {
                     Ok(scanned) => scanned,
@@ -323,9 +360,9 @@ impl Appender {
         };
         batch.conditions = batch.conditions.or(conditions);
         if lane.line().is_empty()
-            && let Ok(pending) = self.try_append(item, &batch)
+            && let Ok(state) = self.try_append(item, &batch)
         {
-            return pending;
+            return state;
         }
         let place = lane.line().join();
         self.append_from_line(item, &batch, place).await
@@ -343,13 +380,15 @@ impl Appender {
         }
         loop {
             match self.try_append(item, batch) {
-                Ok(pending) => return pending,
+                Ok(state) => return state,
                 Err(lane) => {
                     if let Err(refusal) = self.space.wait_for_room(&lane).await {
                         let led = self.partitions.led_mut(item.key);
                         return match led {
-                            Some(mut led) => self.put_off(&mut led, item, &batch.facts, refusal),
-                            None => AppendState::Refused(self.not_led(item)),
+                            Some(mut led) => {
+                                self.refuse_for_retry(&mut led, item, &batch.facts, refusal)
+                            }
+                            None => AppendState::Refused(self.refuse_as_not_leader(item)),
                         };
                     }
                 }
@@ -357,8 +396,15 @@ impl Appender {
         }
     }
 
-    /// Refuses a batch that its producer will send again. No later one may take its place.
-    fn put_off(
+    /// Refuses a batch that its producer will send again, and reserves its place in the sequence.
+    ///
+    /// For example, with a producer that is new to the partition:
+    ///
+    /// 1. The batch with sequence 0 is refused, because the disk is full.
+    /// 2. Space is freed, and the batch with sequence 5 arrives. It was already in flight.
+    /// 3. An unknown producer may begin at any sequence. If the partition accepted 5, the retry of
+    ///    0 would be out of order. So this records that 0 must come first.
+    fn refuse_for_retry(
         &self,
         led: &mut HostedPartition,
         item: &AppendItem,
@@ -372,19 +418,23 @@ impl Appender {
         AppendState::Refused(refusal)
     }
 
-    /// Tries to append a batch. Returns its lane if the lane is full.
+    /// Checks the batch against the state of its producer, and appends it without waiting.
+    ///
+    /// A refusal is `Ok` too. `Err` returns the lane if that is full: wait for room, and try again.
     fn try_append(&self, item: &AppendItem, batch: &SoundBatch) -> Result<AppendState, Rc<Lane>> {
         let facts = &batch.facts;
         let led = self.partitions.led_mut(item.key);
         let Some(mut led) =
             led.filter(|led| self.lease.may_append(led) && led.is_open_to(item.origin))
         else {
-            return Ok(AppendState::Refused(self.not_led(item)));
+            return Ok(AppendState::Refused(self.refuse_as_not_leader(item)));
         };
-        if let Some(refusal) = mirror_refusal(&led).or_else(|| self.overtakes(&led, item, facts)) {
+        if let Some(refusal) =
+            mirror_refusal(&led).or_else(|| self.overtaking_refusal(&led, item, facts))
+        {
             return Ok(AppendState::Refused(refusal));
         }
-        // The rules of coordinators bound their records. A refused one would cost them their state.
+        // Coordinators bound the size of their own records. A refusal would cost them their state.
         let bytes_max = match item.origin {
             AppendOrigin::Coordinator(_) => usize::MAX,
             AppendOrigin::Client | AppendOrigin::ClientAt(_) | AppendOrigin::VerifiedClient(_) => {
@@ -392,15 +442,15 @@ impl Appender {
             }
         };
         if planted::on("check-conditions-first")
-            && let Some(refused) = self.unmet_condition(&mut led, item, batch)
+            && let Some(refused) = self.refuse_if_condition_unmet(&mut led, item, batch)
         {
             return Ok(refused);
         }
-        let pending = match admission(&led.partition, item.origin, facts, bytes_max) {
+        let state = match admit_batch(&led.partition, item.origin, facts, bytes_max) {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
                 if let Some(refusal) = self.retriable_error(&led, item) {
-                    return Ok(self.put_off(&mut led, item, facts, refusal));
+                    return Ok(self.refuse_for_retry(&mut led, item, facts, refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);
             }
@@ -411,19 +461,19 @@ impl Appender {
                 if planted::on("retry-at-zero") {
                     base_offset = Offset(0);
                 }
-                led.original(item, base_offset..end_offset, None)
+                led.duplicate_state(item, base_offset..end_offset, None)
             }
             Admission::DuplicateOfEnded {
                 base_offset,
                 end_offset,
             } => {
                 let producer = facts.producer.expect("it is a duplicate").producer_id;
-                led.original(item, base_offset..end_offset, Some(producer))
+                led.duplicate_state(item, base_offset..end_offset, Some(producer))
             }
-            Admission::ReusedSequence => AppendState::Refused(reused_sequence()),
+            Admission::ReusedSequence => AppendState::Refused(reused_sequence_refusal()),
             Admission::TooLarge => AppendState::Refused(too_large(facts.size_bytes, bytes_max)),
             Admission::OutOfOrderSequence { expected } => {
-                AppendState::Refused(self.out_of_order(&led, item, expected))
+                AppendState::Refused(self.out_of_order_refusal(&led, item, expected))
             }
             Admission::FencedProducer => {
                 AppendState::refused(ErrorCode::InvalidProducerEpoch, String::new())
@@ -446,10 +496,10 @@ impl Appender {
                 ),
             ),
         };
-        Ok(pending)
+        Ok(state)
     }
 
-    /// Why the batch cannot be appended now, if its client should send it again.
+    /// Why the batch can't be appended now: the disk is full or hangs, or the ISR is too small.
     fn retriable_error(&self, led: &HostedPartition, item: &AppendItem) -> Option<AppendRefusal> {
         let no_space = match item.origin {
             AppendOrigin::Coordinator(_) => {
@@ -461,31 +511,36 @@ impl Appender {
         };
         no_space
             .or_else(|| self.space.hang_refusal(led.lane()))
-            .or_else(|| lacks_replicas(led, item.acks))
+            .or_else(|| too_few_replicas_refusal(led, item.acks))
     }
 
     /// The refusal of a batch whose sequence is not the next one.
-    fn out_of_order(
+    fn out_of_order_refusal(
         &self,
         led: &HostedPartition,
         item: &AppendItem,
         expected: i32,
     ) -> AppendRefusal {
-        // If the batch before was refused for a reason that passes, this one is too. A wrong
-        // sequence would make the producer begin a new epoch, in which it may repeat records that
-        // are in the log.
-        let passing = { led.mirror.refusal() }
+        // The previous batch may have been refused with a retriable error. This one then gets such
+        // an error too. `OUT_OF_ORDER_SEQUENCE_NUMBER` would make the producer bump its epoch, and
+        // in the new epoch it could repeat records that are in the log.
+        let mirror_refusal = led.mirror.refusal();
+        let preferred = mirror_refusal
             .or_else(|| self.retriable_error(led, item))
-            .or_else(|| self.follows_refused(item, expected))
-            .or_else(|| self.may_miss_records(led).then(|| self.not_led(item)));
-        passing.unwrap_or_else(|| {
+            .or_else(|| self.gap_refusal(item, expected))
+            .or_else(|| {
+                self.may_miss_records(led)
+                    .then(|| self.refuse_as_not_leader(item))
+            });
+        preferred.unwrap_or_else(|| {
             let message = format!("the next sequence of this producer is {expected}");
             AppendRefusal::new(ErrorCode::OutOfOrderSequenceNumber, message)
         })
     }
 
-    /// Appends a batch. Stamps the append time first if the topic wants it, or the largest
-    /// timestamp if the header is wrong.
+    /// Writes an admitted batch to the lane, and updates the partition. First stamps the batch with
+    /// `LogAppendTime` if the topic uses that, or corrects the largest timestamp in its header.
+    /// `Err` returns the lane if that is full.
     fn write(
         &self,
         led: &mut HostedPartition,
@@ -493,7 +548,7 @@ impl Appender {
         batch: &SoundBatch,
         base_offset: Offset,
     ) -> Result<AppendState, Rc<Lane>> {
-        // Only here, because a topic that became read-only still answers a duplicate.
+        // Checked only here, because a topic that has become read-only still answers a duplicate.
         if let Some(refusal) = led.mirror.refusal() {
             return Ok(AppendState::Refused(refusal));
         }
@@ -501,27 +556,27 @@ impl Appender {
         let facts = &batch.facts;
         let now_ms = self.producers.now_ms();
         if (led.conditions.is_on() || matches!(item.origin, AppendOrigin::ClientAt(_)))
-            && let Some(refused) = self.unmet_condition(led, item, batch)
+            && let Some(refused) = self.refuse_if_condition_unmet(led, item, batch)
         {
             return Ok(refused);
         }
         let stamps_time = led.stamps_time();
-        let mut replica = Vec::new();
+        let mut stamped = Vec::new();
         let mut records: &[u8] = &batch.records;
         if stamps_time {
-            replica.extend_from_slice(records);
-            records::set_log_append_time(&mut replica, now_ms);
-            records = &replica;
+            stamped.extend_from_slice(records);
+            records::set_log_append_time(&mut stamped, now_ms);
+            records = &stamped;
         } else if let Some(max_timestamp) = batch.max_timestamp {
-            replica.extend_from_slice(records);
-            records::set_max_timestamp(&mut replica, max_timestamp);
-            records = &replica;
+            stamped.extend_from_slice(records);
+            records::set_max_timestamp(&mut stamped, max_timestamp);
+            records = &stamped;
         }
         let mut leader_epoch = led.partition.leader_epoch();
         if planted::on("reuse-offsets-in-their-epoch") {
             leader_epoch = led.tail_at(key, base_offset).epoch.unwrap_or(leader_epoch);
         }
-        let stored = BatchView::whole(records).expect("it was looked at before");
+        let stored = BatchView::whole(records).expect("the batch was inspected");
         match led.lane().append(key, leader_epoch, &stored) {
             Ok(ends) => assert_eq!(
                 ends.end.0 - i64::from(facts.record_count),
@@ -545,7 +600,7 @@ impl Appender {
             led.partition
                 .cache(base_offset, &stored, now().since_start());
         }
-        // Followers need not wait for the commit before this one.
+        // Replicate at once: followers need not wait until the lane's running commit has ended.
         led.send_up_to(key, led.partition.log_end());
         let record_count = facts.record_count.unsigned_abs();
         led.figures()
@@ -557,7 +612,7 @@ impl Appender {
         }
         Ok(AppendState::Committing {
             goal: led.goal(item, led.partition.log_end()),
-            appended: AppendReceipt {
+            receipt: AppendReceipt {
                 base_offset,
                 log_append_time_ms: if stamps_time { now_ms } else { -1 },
                 log_start: led.log_start(),
@@ -566,16 +621,17 @@ impl Appender {
         })
     }
 
-    /// The refusal of a batch whose partition this core does not lead.
-    fn not_led(&self, item: &AppendItem) -> AppendRefusal {
+    /// Returns `NOT_LEADER_OR_FOLLOWER`, and remembers the batch. If this core leads later, the
+    /// producer's next batch must not overtake this one.
+    fn refuse_as_not_leader(&self, item: &AppendItem) -> AppendRefusal {
         let topic = TopicRef::Id(item.key.topic);
         self.refused.remember(topic, item.key.index, &item.records);
         ErrorCode::NotLeaderOrFollower.into()
     }
 
-    /// The refusal of a batch that has overtaken an earlier one of its producer: that one was
-    /// refused before the partition was here. The error makes the client send both again, in order.
-    fn overtakes(
+    /// The refusal of a batch that has overtaken an earlier batch of its producer. The error makes
+    /// the client send both again, in order. See [`RefusedBatches`] for an example.
+    fn overtaking_refusal(
         &self,
         led: &HostedPartition,
         item: &AppendItem,
@@ -589,18 +645,19 @@ impl Appender {
         if led.partition.producers().knows(producer.producer_id) {
             return None;
         }
-        let here = self
+        let refused_here = self
             .image
             .with(|image| self.refused.awaited(image, item.key, &item.records));
-        let first = item.awaited.into_iter().chain(here).min()?;
+        let first = item.awaited.into_iter().chain(refused_here).min()?;
         let message = format!(
             "sequence {first} of this producer was refused before the partition was here and has to come before {base_sequence}; send both again"
         );
         Some(AppendRefusal::new(ErrorCode::NotLeaderOrFollower, message))
     }
 
-    /// The refusal of a batch whose producer has to send a refused one again first.
-    fn follows_refused(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
+    /// The refusal of an out-of-order batch, if this core has refused the `expected` sequence. The
+    /// error makes the client send both batches again.
+    fn gap_refusal(&self, item: &AppendItem, expected: i32) -> Option<AppendRefusal> {
         let key = item.key;
         let refused = &self.refused;
         let was_refused = self.image.with(|image| {
@@ -630,55 +687,59 @@ impl Appender {
 
 /// Checks one batch and appends it, or puts it into a line. Batches of one partition are
 /// appended in the order of these calls. While the disk has no space, batches in line are
-/// refused when it is their turn.
+/// refused when it is their turn. `scans_left` is as for [`inspect`].
 pub(super) fn begin_append(
     shard: &Rc<Shard>,
     item: &AppendItem,
     scans_left: &mut usize,
 ) -> AppendProgress {
-    let judged = match shard.writers.appender.judge(item, scans_left) {
-        Ok(judged) => judged,
+    let appender = &shard.writers.appender;
+    let checked = match appender.check_batch(item, scans_left) {
+        Ok(checked) => checked,
         Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
     };
-    match verify::verify_first(shard, item, judged) {
-        ControlFlow::Break(begun) => begun,
-        ControlFlow::Continue(judged) => shard.writers.appender.begin_judged(item, judged),
+    match verify::queue_if_unverified(shard, item, checked) {
+        ControlFlow::Break(queued) => queued,
+        ControlFlow::Continue(checked) => appender.append_or_queue(item, checked),
     }
 }
 
-/// Appends batches of this core's partitions, in order. Returns when each is in its log or
-/// refused. A large request yields in between, so later ones must wait: a connection reads none
-/// meanwhile, and those from other cores wait for `turn`.
+/// Appends batches to this core's partitions, in order. Returns when each is in its log or refused.
+///
+/// A large request yields between batches, and a later request must not overtake it then. A
+/// connection ensures that by reading no request meanwhile. A request from another core holds
+/// `turn`, its place in the line of [`Appender::join_remote_line`].
 pub(super) async fn append_here(
     shard: &Rc<Shard>,
     items: &[AppendItem],
     turn: Option<Place>,
 ) -> Vec<AppendState> {
-    // All take their place in a line before this waits for any of them. So a batch that waits
-    // delays no other partition, and the next request can't overtake it.
     shard.writers.producers.enforce_memory_limit();
     let mut scans_left = SCANS_AT_ONCE_MAX;
     let mut work = LongWork::default();
-    let mut bytes = 0;
+    let mut step_bytes = 0;
+    // Every batch is appended or queued before this waits for any. So a queued batch delays no
+    // other partition, and the next request can't overtake it.
     let mut begun = Vec::with_capacity(items.len());
     for item in items {
-        if bytes > STEP_BYTES {
+        if step_bytes > STEP_BYTES {
             work.yield_now().await;
-            bytes = 0;
+            step_bytes = 0;
         }
-        bytes += item.records.len() + BATCH_BYTES;
+        step_bytes += item.records.len() + BATCH_OVERHEAD_BYTES;
         begun.push(begin_append(shard, item, &mut scans_left));
     }
     drop(turn);
-    let mut pending = Vec::with_capacity(begun.len());
-    for one in begun {
-        pending.push(one.done().await);
+    let mut states = Vec::with_capacity(begun.len());
+    for progress in begun {
+        states.push(progress.done().await);
     }
-    pending
+    states
 }
 
 impl HostedPartition {
-    /// A coordinator writes only in its own epoch. The next one may have read the log already.
+    /// Whether this writer may append now. A coordinator writes only in its own leader epoch,
+    /// because its successor may have replayed the log already.
     fn is_open_to(&self, origin: AppendOrigin) -> bool {
         match origin {
             AppendOrigin::Coordinator(epoch) => epoch == self.partition.leader_epoch(),
@@ -692,27 +753,32 @@ impl HostedPartition {
         self.settings().message_timestamp_type == TimestampSource::LogAppendTime
     }
 
-    /// The state of the duplicate of the batch at these offsets. See [`Repetition`] for `ended`.
-    fn original(
+    /// The state of a duplicate whose original has these offsets. See [`DuplicateLookup`] for
+    /// `ended_transaction_of`.
+    fn duplicate_state(
         &self,
         item: &AppendItem,
         offsets: Range<Offset>,
-        ended: Option<ProducerId>,
+        ended_transaction_of: Option<ProducerId>,
     ) -> AppendState {
-        let appended = AppendReceipt {
+        let receipt = AppendReceipt {
             base_offset: offsets.start,
             log_append_time_ms: -1,
             log_start: self.log_start(),
             record_count: 0,
         };
         let goal = self.goal(item, offsets.end);
-        if ended.is_some() || self.stamps_time() {
-            return AppendState::Repeated(Box::new((goal, appended, ended)));
+        if ended_transaction_of.is_some() || self.stamps_time() {
+            return AppendState::Duplicate(Box::new(DuplicateLookup {
+                goal,
+                receipt,
+                ended_transaction_of,
+            }));
         }
-        AppendState::Committing { goal, appended }
+        AppendState::Committing { goal, receipt }
     }
 
-    /// What a batch of the log waits for that ends before `offset`.
+    /// What a batch waits for before it is acknowledged. `offset` follows its last record.
     fn goal(&self, item: &AppendItem, offset: Offset) -> Goal {
         Goal {
             key: item.key,
@@ -720,7 +786,7 @@ impl HostedPartition {
             end: self.acknowledged_by(item.acks),
             offset,
             deadline: match item.acks {
-                // A node that is alone waits for its own disk, however long that takes.
+                // Without other replicas, the wait is only for this node's disk, and has no limit.
                 Acks::All { deadline } if self.is_replicated() => deadline,
                 Acks::All { .. } | Acks::Leader => None,
             },
@@ -728,21 +794,21 @@ impl HostedPartition {
     }
 }
 
-/// The refusal of a producer's batch for a mirror. It must not count as a duplicate of a mirrored
-/// batch.
+/// The refusal of a producer's batch if the topic is a mirror. Check this before the sequence:
+/// otherwise the batch could count as a duplicate of a mirrored one.
 fn mirror_refusal(led: &HostedPartition) -> Option<AppendRefusal> {
     let is_mirror = led.mirror.state.is_mirror();
     is_mirror.then(|| led.mirror.refusal()).flatten()
 }
 
-/// The refusal of a batch that too few replicas would have.
-fn lacks_replicas(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
+/// The refusal of a batch with `acks=all` while too few replicas are in sync.
+fn too_few_replicas_refusal(led: &HostedPartition, acks: Acks) -> Option<AppendRefusal> {
     let is_refused = matches!(acks, Acks::All { .. }) && !led.has_enough_replicas();
     is_refused.then(|| ErrorCode::NotEnoughReplicas.into())
 }
 
 /// Whether the partition accepts a batch, given what is known of its transaction.
-fn admission(
+fn admit_batch(
     partition: &Partition,
     origin: AppendOrigin,
     facts: &BatchFacts,
@@ -752,8 +818,8 @@ fn admission(
         return partition.admit_verified(facts, bytes_max, verified);
     }
     match partition.admit(facts, bytes_max) {
-        // Offsets committed in a transaction. The coordinator of the group had the transaction
-        // verified before.
+        // The batch holds offsets that a transaction commits. The group coordinator has already
+        // verified that transaction.
         Admission::VerifyFirst(asked) if matches!(origin, AppendOrigin::Coordinator(_)) => {
             let verified = Verification {
                 asked,
@@ -766,7 +832,7 @@ fn admission(
 }
 
 /// See [`Admission::ReusedSequence`].
-fn reused_sequence() -> AppendRefusal {
+fn reused_sequence_refusal() -> AppendRefusal {
     let message = "an earlier transaction of this producer has used this sequence; abort the transaction, and begin it again";
     AppendRefusal::new(ErrorCode::UnknownProducerId, message.to_owned())
 }

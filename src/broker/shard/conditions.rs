@@ -1,5 +1,5 @@
 //! Reads the conditions in the headers of a batch's records, if its topic has `append.conditions`.
-//! `streambus_rules::partition::conditions` judges them.
+//! `streambus_rules::partition::conditions` decides whether they hold.
 
 use streambus_proto::records::{BatchView, Codec, DecompressLimits};
 use streambus_rules::partition::conditions::{BatchConditions, ConditionRefusal};
@@ -12,10 +12,12 @@ use super::scans::{Scan, payload};
 /// The most records and headers that are read without a yield, at about 20 ns each.
 const STEP_UNITS: usize = 5_000;
 
-/// The conditions of a batch, unless that takes long. A [`ConditionPass`] must then read them.
+/// Reads the conditions of a small, uncompressed batch without a yield. `None` for any other batch,
+/// or a malformed one: a [`ConditionPass`] must then read it.
 pub(super) fn conditions_at_once(records: &[u8]) -> Option<Box<BatchConditions>> {
     let (batch, _) = BatchView::split_first(records).ok()?;
     let count = usize::try_from(batch.record_count()).ok()?;
+    // A record with a condition costs two units: the record and its header.
     if batch.codec() != Ok(Codec::None) || 2 * count > STEP_UNITS {
         return None;
     }

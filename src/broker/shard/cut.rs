@@ -1,12 +1,13 @@
 //! Takes a **cut**: ends of partitions and offsets of groups that no transaction crosses.
 //!
-//! 1. All transaction coordinators hold the commits of the topics, and finish those under way.
-//! 2. The leaders say where the partitions end, and the group coordinators name their offsets.
-//! 3. The coordinators let the commits go, and confirm that they have held them all the time.
+//! 1. All transaction coordinators hold back new commits of transactions on the topics, and finish
+//!    the commits that have begun.
+//! 2. The group coordinators return their offsets, and the leaders the ends of their partitions.
+//! 3. The transaction coordinators release the commits, and confirm that the hold never lapsed.
 //!
 //! One core asks all others at once, so a hold lasts for one commit and three round trips within
-//! the cluster, however far away the client is. Each core answers once before the hold. So nothing
-//! is held while one of them is away, or if the topics have no transactions.
+//! the cluster, however far away the client is. Before the hold, each core must answer once. So no
+//! commit is held while a core is unreachable, or if the topics have no transactions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
@@ -22,12 +23,12 @@ use crate::remote::RemoteCore;
 use crate::remote_asks::{CutEnd, CutFindings, CutOffset, CutStep, TopicList};
 use crate::{LongWork, Messenger};
 
-/// See the module.
+/// Ends of partitions and offsets of groups that no transaction crosses.
 #[derive(Debug, Default)]
 pub struct Cut {
     /// The end of each partition.
     pub ends: BTreeMap<PartitionKey, CutEnd>,
-    /// The offsets in these partitions of each group that transactions commit offsets for.
+    /// The committed offsets in these partitions, of each group that commits in transactions.
     pub offsets: Vec<CutOffset>,
     /// A time before the ends were read.
     pub taken_ms: i64,
@@ -42,16 +43,16 @@ impl Cut {
     }
 }
 
-/// Why there is no cut now. Each cause passes.
+/// Why no cut can be taken now. Each cause is temporary, so the caller may retry.
 #[derive(Debug, thiserror::Error)]
 pub enum CutObstacle {
-    /// A partition.
+    /// The leader of this partition is unknown, or does not answer.
     #[error("{0} has no leader that answers")]
     Leader(String),
-    /// A group coordinator.
+    /// A group coordinator does not answer.
     #[error("a coordinator of groups does not answer")]
     Groups,
-    /// A transaction coordinator.
+    /// A transaction coordinator does not answer, or can't finish a commit.
     #[error("a coordinator of transactions does not answer, or waits for the markers of a commit")]
     Transactions,
 }
@@ -59,10 +60,10 @@ pub enum CutObstacle {
 /// Takes a cut of these topics.
 ///
 /// # Errors
-/// What to wait for. No commit is held then, except by a core that does not answer.
+/// The obstacle to wait for. No commit is held afterwards, except by a core that does not answer.
 pub async fn take_cut(messenger: &Messenger, topics: &[Rc<Topic>]) -> Result<Cut, CutObstacle> {
     let taker = CutTaker::new(messenger, topics).await?;
-    // The commits go on at once also if the client has left.
+    // The task outlives a client that disconnects, so that the commits are released at once.
     spawn(async move { taker.take().await }).lasting().await
 }
 
@@ -71,7 +72,7 @@ type ByLeader = BTreeMap<RemoteCore, Vec<PartitionKey>>;
 
 struct CutTaker {
     messenger: Messenger,
-    names: TopicList,
+    topic_names: TopicList,
     /// Applications keep positions in compacted topics, also without transactions. Such a position
     /// must not be newer than the other records, so these partitions are read first.
     compacted: ByLeader,
@@ -82,7 +83,7 @@ impl CutTaker {
     async fn new(messenger: &Messenger, topics: &[Rc<Topic>]) -> Result<CutTaker, CutObstacle> {
         let mut taker = CutTaker {
             messenger: messenger.clone(),
-            names: TopicList::new(topics.iter().map(|topic| &*topic.name)),
+            topic_names: TopicList::new(topics.iter().map(|topic| &*topic.name)),
             compacted: ByLeader::new(),
             others: ByLeader::new(),
         };
@@ -106,6 +107,7 @@ impl CutTaker {
     }
 
     async fn take(&self) -> Result<Cut, CutObstacle> {
+        // Without transactions, the ends are a cut already.
         let mut unheld = Cut {
             taken_ms: wall_ms(),
             ..Cut::default()
@@ -115,20 +117,24 @@ impl CutTaker {
         if !unheld.ends.values().any(|end| end.has_transactions) {
             return Ok(unheld);
         }
+        // Make sure that all coordinators answer, before any commit is held.
         self.read_groups().await?;
-        self.ask_transactions(CutStep::Probe(self.names.clone()))
+        self.ask_transactions(CutStep::Probe(self.topic_names.clone()))
             .await?;
-        let number = rng_u64();
+        let hold_id = rng_u64();
         let began = now();
-        let cut = self.hold_and_read(number).await;
-        let released = self.ask_transactions(CutStep::Release(number)).await;
+        let cut = self.hold_and_read(hold_id).await;
+        // Release the commits even if a read has failed.
+        let released = self.ask_transactions(CutStep::Release(hold_id)).await;
         let held = began.elapsed();
-        cut.and_then(|cut| released.map(|()| Cut { held, ..cut }))
+        let cut = cut?;
+        released?;
+        Ok(Cut { held, ..cut })
     }
 
-    async fn hold_and_read(&self, number: u64) -> Result<Cut, CutObstacle> {
+    async fn hold_and_read(&self, hold_id: u64) -> Result<Cut, CutObstacle> {
         let taken_ms = wall_ms();
-        self.ask_transactions(CutStep::Hold(number, self.names.clone()))
+        self.ask_transactions(CutStep::Hold(hold_id, self.topic_names.clone()))
             .await?;
         // The offsets come first, so that none lies beyond an end.
         let mut cut = Cut {
@@ -141,6 +147,7 @@ impl CutTaker {
         Ok(cut)
     }
 
+    /// Asks all leaders at once where these partitions end, and adds the ends to the cut.
     async fn read_ends(&self, partitions: &ByLeader, cut: &mut Cut) -> Result<(), CutObstacle> {
         let ask = |(core, keys): (&RemoteCore, &Vec<PartitionKey>)| {
             let keys = keys.iter().map(|key| (key.topic.0, key.index));
@@ -149,6 +156,7 @@ impl CutTaker {
         let asked: Vec<_> = partitions.iter().map(ask).collect();
         for (keys, answer) in partitions.values().zip(asked) {
             let ends = answer.await.ends;
+            // A short answer lacks the partitions from this one on.
             if let Some(key) = keys.get(ends.len()) {
                 return Err(CutObstacle::Leader(self.messenger.image.name_of(*key)));
             }
@@ -158,7 +166,7 @@ impl CutTaker {
     }
 
     async fn read_groups(&self) -> Result<Vec<CutOffset>, CutObstacle> {
-        let step = CutStep::ReadGroups(self.names.clone());
+        let step = CutStep::ReadGroups(self.topic_names.clone());
         let found = self.ask_coordinators(InternalTopic::OFFSETS, step).await;
         found.ok_or(CutObstacle::Groups)
     }
@@ -168,10 +176,15 @@ impl CutTaker {
         found.await.map(drop).ok_or(CutObstacle::Transactions)
     }
 
-    /// Returns the offsets in the answers, if the step has succeeded in each partition.
-    async fn ask_coordinators(&self, of: InternalTopic, step: CutStep) -> Option<Vec<CutOffset>> {
+    /// Sends a step to the leaders of all partitions of a coordinators' topic. Returns the group
+    /// offsets in their answers, or `None` unless the step has succeeded in every partition.
+    async fn ask_coordinators(
+        &self,
+        state_topic: InternalTopic,
+        step: CutStep,
+    ) -> Option<Vec<CutOffset>> {
         let image = &self.messenger.image;
-        let topic = image.with(|image| image.topic(of.name()).cloned());
+        let topic = image.with(|image| image.topic(state_topic.name()).cloned());
         let keys: Vec<_> = topic.iter().flat_map(|topic| keys_of(topic)).collect();
         let cores: BTreeSet<_> = keys.iter().filter_map(|key| image.leader(*key)).collect();
         let ask = |core| self.ask(core, step.clone());
@@ -187,12 +200,14 @@ impl CutTaker {
         is_whole.then_some(offsets)
     }
 
-    /// Begins to ask a core. Without an answer in time, the findings are empty.
-    fn ask(&self, (node, core): RemoteCore, step: CutStep) -> Task<CutFindings> {
+    /// Spawns a task that asks a core of any node. Without an answer in time, the findings are
+    /// empty.
+    fn ask(&self, target: RemoteCore, step: CutStep) -> Task<CutFindings> {
+        let (node, core) = target;
         let messenger = self.messenger.clone();
         let answer = async move {
             if node != messenger.image.with(NodeView::node) {
-                return messenger.ask_core((node, core), step).await;
+                return messenger.ask_core(target, step).await;
             }
             let answer = messenger.ask(CoreId(core), Box::new(step)).await;
             answer.ok().map(|findings| *findings)

@@ -35,7 +35,7 @@ use traffic::TrafficMarks;
 /// A partition on a lane of this core, with everything that belongs to it.
 pub(super) struct HostedPartition {
     role: Role,
-    /// The first epoch since which this core has led without a break, if it leads.
+    /// If this core leads: the first leader epoch since which it has led without a break.
     led_since: LeaderEpoch,
     pub(super) partition: Partition,
     lane: Rc<Lane>,
@@ -43,32 +43,35 @@ pub(super) struct HostedPartition {
     settings: Rc<TopicSettings>,
     /// What the topic requires of the schemas of its records, if anything.
     validation: Option<Rc<TopicValidation>>,
-    /// Whether records may ask for their offsets.
+    /// The topic's `append.conditions`: whether records may ask for their offsets.
     pub(super) conditions: ConditionMode,
     /// Whether the topic is one of the broker's own.
     is_internal: bool,
-    /// Whether the topic takes the batches of producers, or those of a source.
+    /// Whether the topic takes batches from producers, or mirrors those of another cluster.
     pub(super) mirror: HostedMirror,
     /// What is known of the replicas on other nodes.
     pub(super) replicas: ReplicaRole,
-    /// Its state, and what its log may lack.
+    /// The state of this replica, and which records its log may lack.
     pub(super) life: ReplicaLife,
-    /// What the store has, if the topic is tiered. The copy of a move does not know.
+    /// The records in tiered storage, if the topic is tiered. Always `None` in the copy of a move.
     pub(super) tier: Option<Rc<TieredLog>>,
-    /// Whether it should lead, but its log must first begin anew after the uploaded records.
+    /// Whether the replica should lead, but its log must first restart after the uploaded records.
     pub(super) is_behind_tier: bool,
+    /// Whether `write.caching` is in effect.
     caching: Caching,
     /// Requests that wait for the partition to reach an offset.
     waiters: Rc<Waiters>,
-    /// The queue of batches whose records are scanned, markers that wait, and what follows them.
+    /// Keeps appends in order. Batches wait here for a scan of their records, and markers for the
+    /// batches before them. Whatever arrives meanwhile waits behind them.
     line: Rc<Line>,
     /// The topic's metrics, shared with its other partitions on this core.
     figures: Arc<TopicMetrics>,
-    /// They begin with the leadership, so that catching up does not count.
+    /// Measures the produce rate since this core began to lead, so that catching up does not count.
     traffic: TrafficMarks,
 }
 
 impl HostedPartition {
+    /// Whether this replica is the leader, and is ready to serve as one.
     pub(super) fn is_led(&self) -> bool {
         matches!(self.role, Role::Leader(_))
             && !self.is_being_cut()
@@ -76,7 +79,7 @@ impl HostedPartition {
             && self.may_lead()
     }
 
-    /// Whether no other log must be compared with this one before it leads.
+    /// Whether this replica may lead without first comparing its log with those of other replicas.
     pub(super) fn may_lead(&self) -> bool {
         match &self.replicas {
             ReplicaRole::None => true,
@@ -85,8 +88,9 @@ impl HostedPartition {
         }
     }
 
-    /// Whether this core has led ever since that epoch, so that its log still has all that it
-    /// appended then. The removal of a replica begins an epoch with the same leader.
+    /// Whether this core has led ever since that leader epoch, so that its log still has all that
+    /// it appended then. Equal epochs would be too strict: the removal of a replica begins a new
+    /// epoch with the same leader.
     pub(super) fn is_led_since(&self, epoch: LeaderEpoch) -> bool {
         self.is_led() && self.led_since <= epoch
     }
@@ -100,7 +104,8 @@ impl HostedPartition {
         match end {
             End::HighWatermark => self.partition.high_watermark(),
             End::LastStable => self.partition.last_stable_offset(),
-            // With `write.caching`, a commit may come first, and is as good.
+            // With `write.caching`, the high watermark may pass the durable end. A committed record
+            // is as safe as a durable one.
             End::Durable => self
                 .partition
                 .durable_end()
@@ -115,18 +120,18 @@ impl HostedPartition {
         self.wake_since(key, before);
     }
 
-    /// The ends that requests wait for.
+    /// The current value of each end that requests wait for.
     pub(super) fn ends(&self) -> [(End, Offset); 3] {
         [End::HighWatermark, End::LastStable, End::Durable].map(|end| (end, self.end(end)))
     }
 
-    /// Wakes the requests whose offset the partition has reached since it had these ends.
-    pub(super) fn wake_since(&self, key: PartitionKey, ends: [(End, Offset); 3]) {
-        for (end, before) in ends {
-            let now = self.end(end);
-            if now > before {
-                let bytes = || self.lane.bytes_between(key, before, now);
-                self.waiters.reached(end, now, bytes);
+    /// Wakes the requests whose offset the partition has reached since it had `earlier_ends`.
+    pub(super) fn wake_since(&self, key: PartitionKey, earlier_ends: [(End, Offset); 3]) {
+        for (end, before) in earlier_ends {
+            let after = self.end(end);
+            if after > before {
+                let new_bytes = || self.lane.bytes_between(key, before, after);
+                self.waiters.wake_up_to(end, after, new_bytes);
             }
         }
     }
@@ -151,10 +156,12 @@ impl HostedPartition {
         self.is_internal
     }
 
+    /// Whether the end of the log is being truncated.
     pub(super) fn is_being_cut(&self) -> bool {
         self.life.is_truncating()
     }
 
+    /// Whether the log is known to have lost nothing while its node was down.
     pub(super) fn is_proven(&self) -> bool {
         self.life.is_proven()
     }
@@ -177,22 +184,23 @@ impl HostedPartition {
 
     /// Keeps [`HostedPartition::bytes_per_second`] recent. Call this regularly.
     pub(super) fn note_traffic(&mut self, key: PartitionKey) {
-        self.traffic.note(self.lane.appended_bytes(key));
+        self.traffic.sample(self.lane.appended_bytes(key));
     }
 
-    /// What producers have written in the last minutes. 0 unless this core leads.
+    /// The rate at which producers have written in the last minutes. 0 unless this core leads.
     pub(super) fn bytes_per_second(&self, key: PartitionKey) -> u64 {
         let appended = self.is_led().then(|| self.lane.appended_bytes(key));
         appended.map_or(0, |bytes| self.traffic.bytes_per_second(bytes))
     }
 
-    /// Begins a role with what is known of the other replicas then.
+    /// Replaces what is known of the other replicas, when a new role begins.
     pub(super) fn set_replicas(&mut self, replicas: ReplicaRole) {
         self.life.assign(replicas.assigned());
         self.replicas = replicas;
     }
 
-    /// Follows the topic's mark on disk. A mark alone never turns caching on.
+    /// Records whether the topic has its cache mark on disk, without which no write is cached. A
+    /// mark alone never turns caching on. See `replicas/cache_marks.rs`.
     pub(super) fn set_marked(&mut self, is_marked: bool) {
         self.caching = match (self.caching, is_marked) {
             (Caching::Off, _) => Caching::Off,
@@ -201,7 +209,7 @@ impl HostedPartition {
         };
     }
 
-    /// The facts that the rules of a replica's life need.
+    /// The facts about the log that [`ReplicaLife`] needs for its decisions.
     pub(super) fn log(&self, image: &CoreImage, key: PartitionKey) -> ReplicaLog {
         ReplicaLog {
             start: self.partition.log_start(),
@@ -227,8 +235,8 @@ impl HostedPartition {
     }
 }
 
-/// All partitions of one core. They are boxed, so that the table stays in the CPU's cache and grows
-/// without moving them.
+/// All partitions of one core. Each is boxed, so that the table stays in the CPU's cache and grows
+/// without moving the partitions.
 #[derive(Default)]
 pub(super) struct Partitions(RefCell<FxHashMap<PartitionKey, Box<HostedPartition>>>);
 
@@ -246,7 +254,7 @@ impl Partitions {
 
     /// A partition that this core leads.
     pub(super) fn led(&self, key: PartitionKey) -> Option<Ref<'_, HostedPartition>> {
-        self.get(key).filter(|one| one.is_led())
+        self.get(key).filter(|hosted| hosted.is_led())
     }
 
     /// A partition that this core may serve to a consumer.
@@ -262,7 +270,7 @@ impl Partitions {
 
     /// A partition that this core leads, mutable.
     pub(super) fn led_mut(&self, key: PartitionKey) -> Option<RefMut<'_, HostedPartition>> {
-        self.get_mut(key).filter(|one| one.is_led())
+        self.get_mut(key).filter(|hosted| hosted.is_led())
     }
 
     /// The number of partitions.
@@ -270,22 +278,22 @@ impl Partitions {
         self.0.borrow().len()
     }
 
-    /// All partitions.
+    /// The keys of all partitions.
     pub(super) fn keys(&self) -> Vec<PartitionKey> {
         self.0.borrow().keys().copied().collect()
     }
 
-    /// The partitions that this core leads.
+    /// The keys of the partitions that this core leads.
     pub(super) fn led_keys(&self) -> Vec<PartitionKey> {
         let all = self.0.borrow();
         let led = all.iter().filter(|(_, hosted)| hosted.is_led());
         led.map(|(key, _)| *key).collect()
     }
 
-    /// Calls `look` for each partition.
-    pub(super) fn each(&self, mut look: impl FnMut(PartitionKey, &HostedPartition)) {
+    /// Calls `visit` for each partition.
+    pub(super) fn each(&self, mut visit: impl FnMut(PartitionKey, &HostedPartition)) {
         for (key, hosted) in self.0.borrow().iter() {
-            look(*key, hosted);
+            visit(*key, hosted);
         }
     }
 
@@ -295,15 +303,16 @@ impl Partitions {
         key: PartitionKey,
         current_leader_epoch: i32,
     ) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
-        in_epoch(self.led(key), current_leader_epoch)
+        check_leader_epoch(self.led(key), current_leader_epoch)
     }
 }
 
-/// Partitions that were found in these lanes and do not belong to a known topic yet.
+/// The logs that were found at the start and are not hosted yet, by partition and lane number.
 pub(super) type RecoveredPartitions = FxHashMap<(PartitionKey, u16), RecoveredPartition>;
 
-/// The partition, unless the client knows another leader epoch. -1 means any.
-pub(super) fn in_epoch(
+/// Returns the partition if it is here and has the leader epoch that the client knows (KIP-320). A
+/// client that sends -1 accepts any epoch.
+pub(super) fn check_leader_epoch(
     hosted: Option<Ref<'_, HostedPartition>>,
     current_leader_epoch: i32,
 ) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
@@ -318,8 +327,8 @@ pub(super) fn in_epoch(
     Ok(hosted)
 }
 
-/// The producers of a recovered partition at its last flush. `None` if this build cannot decode
-/// them.
+/// The producer state that a recovered partition saved at its last flush. `None` if this build
+/// cannot decode it.
 pub fn saved_producers(found: &RecoveredPartition) -> Option<Producers> {
     let saved = found.producers.as_ref();
     Producers::decode(saved.map_or_default(|(_, bytes)| bytes.as_slice()))

@@ -3,7 +3,7 @@
 //! own codec, the batch is recompressed.
 //!
 //! [`inspect`] checks nearly every batch at once, within about 100 µs. A batch that takes longer
-//! becomes an [`Inspection`], which is done in steps.
+//! becomes an [`Inspection`], which scans the records in steps and yields between them.
 
 use std::rc::Rc;
 
@@ -25,37 +25,38 @@ use super::scans::Scan;
 use crate::error;
 
 /// The most records whose timestamps are scanned at once, at about 7 ns each.
-const WALKED_RECORDS_MAX: i32 = 16_384;
+const TIMESTAMPS_AT_ONCE_MAX: i32 = 16_384;
 /// The largest compressed batch that is scanned at once, provided that it decompresses to no more
-/// than one step.
+/// than [`STEP_BYTES`].
 const SCANNED_BYTES_MAX: usize = 16 << 10;
 /// The largest batch that is recompressed at once. A codec takes up to 20 ns per byte.
 const REWRITTEN_BYTES_MAX: usize = 4 << 10;
 /// Bytes that are recompressed between two yields.
 const REWRITE_STEP_BYTES: usize = 8 << 10;
 
-/// The most bytes of records in a batch of the usual size. Clients fill batches up to about 1 MB,
-/// most of them before compression.
+/// The most decompressed bytes of a batch of the usual size. Clients fill batches up to about 1 MB,
+/// and most clients count that before compression.
 pub(super) const SHORT_BYTES_MAX: usize = 8 << 20;
 
-/// A batch that passed all checks.
+/// A batch that has passed the checks of this module.
 #[derive(Debug, Clone)]
 pub(super) struct SoundBatch {
     /// The batch as produced, or recompressed with another codec.
     pub(super) records: Buf,
     pub(super) facts: BatchFacts,
-    /// The largest timestamp of its records, if the header has another one.
+    /// The largest timestamp of its records, if the header is wrong. The append corrects that.
     pub(super) max_timestamp: Option<i64>,
-    /// What its records ask for, if that was read.
+    /// The offsets that its records ask for, once their headers were read for `append.conditions`.
     pub(super) conditions: Option<Box<BatchConditions>>,
 }
 
 /// The result of [`inspect`].
 #[derive(Debug)]
 pub(super) enum InspectionOutcome {
+    /// All checks are done.
     Sound(SoundBatch),
     /// The records must first be scanned in steps.
-    Unseen(Inspection),
+    NeedsScan(Inspection),
 }
 
 /// A batch whose records must be scanned.
@@ -63,18 +64,21 @@ pub(super) enum InspectionOutcome {
 pub(super) struct Inspection {
     records: Buf,
     rules: RecordRules,
-    /// The codec that the batch came with.
-    own_codec: Codec,
-    /// The codec that the topic requires, if the batch has another one.
-    codec: Option<Codec>,
+    /// The codec that the producer has used.
+    produced_codec: Codec,
+    /// The codec that the topic requires, if the batch must be recompressed.
+    required_codec: Option<Codec>,
     settings: Rc<TopicSettings>,
     /// The largest batch that fits a log file.
     file_bytes_max: usize,
 }
 
-/// Checks everything about a batch that needs no state of the partition, unless it takes too long.
-/// Decompresses at most `scans_left` batches, and counts them down. `file_bytes_max` is the largest
-/// batch that fits a log file, which may be less than the topic allows.
+/// Checks everything about a batch that needs no state of the partition. Work that would take too
+/// long is returned as an [`Inspection`].
+///
+/// `scans_left` is how many batches of the request may still be scanned at once; each such scan
+/// lowers it. `file_bytes_max` is the largest batch that fits a log file, which may be less than
+/// the topic allows.
 ///
 /// # Errors
 /// With Kafka's code; nothing of the batch may be appended.
@@ -85,75 +89,84 @@ pub(super) fn inspect(
     now_ms: i64,
     scans_left: &mut usize,
 ) -> Result<InspectionOutcome, AppendRefusal> {
-    let batch = BatchView::produced(records).map_err(|error| broken(&error))?;
+    let batch = BatchView::produced(records).map_err(|error| malformed(&error))?;
     // Check the size before anything is decompressed.
     if records.len() > settings.message_max_bytes {
         return Err(too_large(records.len(), settings.message_max_bytes));
     }
     if records.len() > file_bytes_max {
-        return Err(fits_no_file(records.len(), file_bytes_max));
+        return Err(too_large_for_file(records.len(), file_bytes_max));
     }
     let rules = RecordRules::new(settings, now_ms);
-    let own = batch.codec().map_err(|error| broken(&error))?;
-    let codec = settings.stored_codec().filter(|codec| *codec != own);
+    let produced_codec = batch.codec().map_err(|error| malformed(&error))?;
+    let required_codec = settings
+        .stored_codec()
+        .filter(|codec| *codec != produced_codec);
     let mut max_timestamp = batch.max_timestamp();
-    let mut seen = !rules.keys && codec.is_none();
-    if own != Codec::None {
-        seen &= rules.trusts_header(&batch)
+    // Only a scan can check keys or recompress.
+    let mut passes_without_scan = !rules.keys && required_codec.is_none();
+    if produced_codec != Codec::None {
+        // A compressed batch passes on its header alone, unless the size of records is limited.
+        passes_without_scan &= rules.trusts_header(&batch)
             && settings.max_decompressed_message_bytes == DECOMPRESSED_BYTES_ANY;
-    } else if rules.timestamps.is_some() && seen {
-        seen = batch.record_count() <= WALKED_RECORDS_MAX;
-        if seen {
+    } else if rules.timestamps.is_some() && passes_without_scan {
+        // The timestamps of plain records are cheap to read. If one is not allowed, the scan below
+        // finds the record for the error.
+        passes_without_scan = batch.record_count() <= TIMESTAMPS_AT_ONCE_MAX;
+        if passes_without_scan {
             let range = batch.timestamp_range().map_err(|error| unsound(&error))?;
             max_timestamp = range.newest;
-            seen = rules.allows_timestamps(range);
+            passes_without_scan = rules.allows_timestamps(range);
         }
     }
-    if seen {
-        return Ok(InspectionOutcome::Sound(sound(
-            records.clone(),
-            &batch,
-            max_timestamp,
-        )));
+    if passes_without_scan {
+        let batch = SoundBatch::new(records.clone(), &batch, max_timestamp);
+        return Ok(InspectionOutcome::Sound(batch));
     }
-    let bytes_max = match codec {
+    let at_once_bytes_max = match required_codec {
         Some(_) => REWRITTEN_BYTES_MAX,
-        None if own == Codec::None => STEP_BYTES,
+        None if produced_codec == Codec::None => STEP_BYTES,
         None => SCANNED_BYTES_MAX,
     };
     let inspection = Inspection {
         records: records.clone(),
         rules,
-        own_codec: own,
-        codec,
+        produced_codec,
+        required_codec,
         settings: Rc::clone(settings),
         file_bytes_max,
     };
-    if records.len() <= bytes_max && *scans_left > 0 {
+    if records.len() <= at_once_bytes_max && *scans_left > 0 {
         *scans_left -= 1;
-        if let Some(batch) = inspection.at_once()? {
+        if let Some(batch) = inspection.scan_at_once()? {
             return Ok(InspectionOutcome::Sound(batch));
         }
     }
-    Ok(InspectionOutcome::Unseen(inspection))
+    Ok(InspectionOutcome::NeedsScan(inspection))
 }
 
 /// Checks that a coordinator's batch is intact. Its records are not scanned.
 ///
 /// # Errors
-/// If it is damaged, or not one batch with records.
-pub(super) fn coordinated(records: &Buf) -> Result<SoundBatch, AppendRefusal> {
-    let (batch, rest) = BatchView::split_first(records).map_err(|error| broken(&error))?;
-    batch.verify().map_err(|error| broken(&error))?;
+/// If `records` is damaged, or is not exactly one batch with records.
+pub(super) fn inspect_coordinator_batch(records: &Buf) -> Result<SoundBatch, AppendRefusal> {
+    let (batch, rest) = BatchView::split_first(records).map_err(|error| malformed(&error))?;
+    batch.verify().map_err(|error| malformed(&error))?;
     if !rest.is_empty() || batch.record_count() == 0 {
-        return Err(broken(&RecordsError::Invalid("not one batch with records")));
+        return Err(malformed(&RecordsError::Invalid(
+            "not one batch with records",
+        )));
     }
     if batch.attributes().is_control() {
-        return Err(broken(&RecordsError::Invalid(
+        return Err(malformed(&RecordsError::Invalid(
             "markers are written with `WriteMarkers`",
         )));
     }
-    Ok(sound(records.clone(), &batch, batch.max_timestamp()))
+    Ok(SoundBatch::new(
+        records.clone(),
+        &batch,
+        batch.max_timestamp(),
+    ))
 }
 
 impl InspectionOutcome {
@@ -161,65 +174,71 @@ impl InspectionOutcome {
     pub(super) fn facts(&self) -> Option<BatchFacts> {
         match self {
             InspectionOutcome::Sound(batch) => Some(batch.facts),
-            InspectionOutcome::Unseen(Inspection { records, .. }) => {
+            InspectionOutcome::NeedsScan(Inspection { records, .. }) => {
                 let (batch, _) = BatchView::split_first(records).ok()?;
-                Some(sound(records.clone(), &batch, batch.max_timestamp()).facts)
+                Some(SoundBatch::new(records.clone(), &batch, batch.max_timestamp()).facts)
             }
         }
     }
 
     /// The facts that the transaction rules need, if the batch is part of a transaction.
-    pub(super) fn transactional(&self) -> Option<BatchFacts> {
+    pub(super) fn transactional_facts(&self) -> Option<BatchFacts> {
         let records = match self {
             InspectionOutcome::Sound(batch) => &batch.records,
-            InspectionOutcome::Unseen(inspection) => &inspection.records,
+            InspectionOutcome::NeedsScan(inspection) => &inspection.records,
         };
         let (batch, _) = BatchView::split_first(records).ok()?;
         let is_transactional = batch.attributes().is_transactional();
-        is_transactional.then(|| sound(records.clone(), &batch, batch.max_timestamp()).facts)
+        is_transactional
+            .then(|| SoundBatch::new(records.clone(), &batch, batch.max_timestamp()).facts)
     }
 }
 
 impl Inspection {
-    /// Scans all records in one step. `None` if there are too many.
-    fn at_once(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
-        let batch = BatchView::produced(&self.records).map_err(|error| broken(&error))?;
-        let mut scan = begin(&batch, DecompressLimits::default())?;
+    /// Scans all records without a yield. `None` if they are too large for one step.
+    fn scan_at_once(&self) -> Result<Option<SoundBatch>, AppendRefusal> {
+        let batch = BatchView::produced(&self.records).map_err(|error| malformed(&error))?;
+        let mut scan = begin_scan(&batch, DecompressLimits::default())?;
         let mut contents = Contents::new(self.rules.clone());
         let progress = scan.step(|record| contents.check_record(record));
-        self.check_records(&scan)?;
+        self.check_record_size(&scan)?;
         if progress.map_err(|error| unsound(&error))? == Progress::More {
             return Ok(None);
         }
         let max_timestamp = contents.max_timestamp_or_refusal()?;
-        let Some(codec) = self.codec else {
-            return Ok(Some(sound(self.records.clone(), &batch, max_timestamp)));
+        let Some(codec) = self.required_codec else {
+            return Ok(Some(SoundBatch::new(
+                self.records.clone(),
+                &batch,
+                max_timestamp,
+            )));
         };
         if scan.chunk().len() > REWRITE_STEP_BYTES {
             return Ok(None);
         }
         let mut rewrite = BatchRewrite::new(batch, codec, self.settings.compression_level());
         rewrite.write(scan.chunk());
-        self.rewritten(rewrite, max_timestamp).map(Some)
+        self.finish_rewrite(rewrite, max_timestamp).map(Some)
     }
 
-    async fn scan(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
-        let batch = BatchView::produced(&self.records).map_err(|error| broken(&error))?;
-        let mut scan = begin(&batch, limits)?;
+    /// Scans all records, and recompresses them if the topic requires that. Yields between steps.
+    async fn scan_in_steps(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
+        let batch = BatchView::produced(&self.records).map_err(|error| malformed(&error))?;
+        let mut scan = begin_scan(&batch, limits)?;
         let mut contents = Contents::new(self.rules.clone());
         let level = self.settings.compression_level();
         let mut rewrite = self
-            .codec
+            .required_codec
             .map(|codec| BatchRewrite::new(batch, codec, level));
         let mut work = LongWork::default();
         loop {
             let progress = scan.step(|record| contents.check_record(record));
-            self.check_records(&scan)?;
+            self.check_record_size(&scan)?;
             let progress = progress.map_err(|error| unsound(&error))?;
             if let Some(rewrite) = &mut rewrite {
                 for records in scan.chunk().chunks(REWRITE_STEP_BYTES) {
                     rewrite.write(records);
-                    self.check_size(rewrite.bytes())?;
+                    self.check_batch_size(rewrite.bytes())?;
                     work.yield_if_needed().await;
                 }
             }
@@ -230,28 +249,29 @@ impl Inspection {
         }
         let max_timestamp = contents.max_timestamp_or_refusal()?;
         match rewrite {
-            Some(rewrite) => self.rewritten(rewrite, max_timestamp),
-            None => Ok(sound(self.records.clone(), &batch, max_timestamp)),
+            Some(rewrite) => self.finish_rewrite(rewrite, max_timestamp),
+            None => Ok(SoundBatch::new(self.records.clone(), &batch, max_timestamp)),
         }
     }
 
-    fn rewritten(
+    /// Ends a recompression, and checks the size of the new batch.
+    fn finish_rewrite(
         &self,
         rewrite: BatchRewrite<'_>,
         max_timestamp: i64,
     ) -> Result<SoundBatch, AppendRefusal> {
         let records = Buf::from(rewrite.finish(max_timestamp));
-        self.check_size(records.len())?;
-        let batch = BatchView::produced(&records).map_err(|error| broken(&error))?;
-        Ok(sound(records.clone(), &batch, max_timestamp))
+        self.check_batch_size(records.len())?;
+        let batch = BatchView::produced(&records).map_err(|error| malformed(&error))?;
+        Ok(SoundBatch::new(records.clone(), &batch, max_timestamp))
     }
 
-    /// Checks the sizes that the records have claimed so far. As in Kafka, the limit is only for
-    /// batches that came compressed.
-    fn check_records(&self, scan: &RecordScan<'_>) -> Result<(), AppendRefusal> {
+    /// Checks the largest record so far against `max.decompressed.message.bytes`. As in Kafka, the
+    /// limit is only for batches that came compressed.
+    fn check_record_size(&self, scan: &RecordScan<'_>) -> Result<(), AppendRefusal> {
         let bytes = scan.largest_record_bytes();
         let bytes_max = self.settings.max_decompressed_message_bytes;
-        if bytes <= bytes_max || self.own_codec == Codec::None {
+        if bytes <= bytes_max || self.produced_codec == Codec::None {
             return Ok(());
         }
         let message = format!(
@@ -260,14 +280,14 @@ impl Inspection {
         Err(AppendRefusal::new(ErrorCode::InvalidRecord, message))
     }
 
-    /// Checks the size of the batch as it will be stored. As in Kafka, the limit applies to it too.
-    fn check_size(&self, bytes: usize) -> Result<(), AppendRefusal> {
+    /// Checks the size of a recompressed batch. As in Kafka, `max.message.bytes` applies to it too.
+    fn check_batch_size(&self, bytes: usize) -> Result<(), AppendRefusal> {
         let bytes_max = self.settings.message_max_bytes;
         if bytes <= bytes_max.min(self.file_bytes_max) {
             return Ok(());
         }
         if bytes <= bytes_max {
-            return Err(fits_no_file(bytes, self.file_bytes_max));
+            return Err(too_large_for_file(bytes, self.file_bytes_max));
         }
         let message = format!(
             "a batch of {} bytes becomes {bytes} or more with compression.type of the topic, above its max.message.bytes={bytes_max}; send smaller batches or raise it",
@@ -281,7 +301,7 @@ impl Scan for Inspection {
     type Outcome = SoundBatch;
 
     fn takes_memory(&self) -> bool {
-        self.own_codec != Codec::None || self.codec.is_some()
+        self.produced_codec != Codec::None || self.required_codec.is_some()
     }
 
     fn is_long(&self) -> bool {
@@ -289,44 +309,48 @@ impl Scan for Inspection {
     }
 
     async fn within(&self, limits: DecompressLimits) -> Result<SoundBatch, AppendRefusal> {
-        self.scan(limits).await
+        self.scan_in_steps(limits).await
     }
 }
 
-fn begin<'a>(
+fn begin_scan<'a>(
     batch: &BatchView<'a>,
     limits: DecompressLimits,
 ) -> Result<RecordScan<'a>, AppendRefusal> {
     RecordScan::new(batch, limits).map_err(|error| unsound(&error))
 }
 
-fn sound(records: Buf, batch: &BatchView<'_>, max_timestamp: i64) -> SoundBatch {
-    let record_count = batch.record_count();
-    let producer = batch.producer_id().map(|producer_id| ProducerBatch {
-        producer_id,
-        producer_epoch: batch.producer_epoch(),
-        base_sequence: Some(batch.base_sequence()).filter(|sequence| *sequence >= 0),
-        record_count,
-        max_timestamp_ms: max_timestamp,
-        transactional: batch.attributes().is_transactional(),
-    });
-    SoundBatch {
-        facts: BatchFacts {
-            size_bytes: records.len(),
+impl SoundBatch {
+    /// `batch` is the view of `records`. `max_timestamp` may differ from that in its header.
+    fn new(records: Buf, batch: &BatchView<'_>, max_timestamp: i64) -> SoundBatch {
+        let record_count = batch.record_count();
+        let producer = batch.producer_id().map(|producer_id| ProducerBatch {
+            producer_id,
+            producer_epoch: batch.producer_epoch(),
+            base_sequence: Some(batch.base_sequence()).filter(|sequence| *sequence >= 0),
             record_count,
-            producer,
-        },
-        max_timestamp: (max_timestamp != batch.max_timestamp()).then_some(max_timestamp),
-        conditions: None,
-        records,
+            max_timestamp_ms: max_timestamp,
+            transactional: batch.attributes().is_transactional(),
+        });
+        SoundBatch {
+            facts: BatchFacts {
+                size_bytes: records.len(),
+                record_count,
+                producer,
+            },
+            max_timestamp: (max_timestamp != batch.max_timestamp()).then_some(max_timestamp),
+            conditions: None,
+            records,
+        }
     }
 }
 
-fn broken(error: &RecordsError) -> AppendRefusal {
+/// The refusal of a batch with a bad header or checksum.
+fn malformed(error: &RecordsError) -> AppendRefusal {
     AppendRefusal::new(error::of_batch(error), error.to_string())
 }
 
-/// The refusal of a batch above the topic's bound.
+/// The refusal of a batch above the topic's `max.message.bytes`.
 pub(super) fn too_large(bytes: usize, bytes_max: usize) -> AppendRefusal {
     let message = format!(
         "a batch of {bytes} bytes is above max.message.bytes={bytes_max} of the topic; send smaller batches or raise it"
@@ -334,8 +358,9 @@ pub(super) fn too_large(bytes: usize, bytes_max: usize) -> AppendRefusal {
     AppendRefusal::new(ErrorCode::MessageTooLarge, message)
 }
 
-/// The refusal of a batch that the topic allows. A batch is never split over two log files.
-fn fits_no_file(bytes: usize, bytes_max: usize) -> AppendRefusal {
+/// The refusal of a batch that the topic allows, but that is larger than a file of the write-ahead
+/// log. A batch is never split over two files.
+fn too_large_for_file(bytes: usize, bytes_max: usize) -> AppendRefusal {
     let message = format!(
         "a batch of {bytes} bytes is above the {bytes_max} that a log file takes; send smaller batches, or raise storage.wal_file_bytes on all nodes"
     );
@@ -404,7 +429,7 @@ mod tests {
         let records = Buf::from(bytes.to_vec());
         match inspect(&records, settings, FILE_BYTES_MAX, NOW, &mut 1) {
             Ok(InspectionOutcome::Sound(batch)) => (true, Ok(batch)),
-            Ok(InspectionOutcome::Unseen(inspection)) => {
+            Ok(InspectionOutcome::NeedsScan(inspection)) => {
                 (false, in_steps(&inspection).map_err(|refusal| refusal.code))
             }
             Err(refusal) => (true, Err(refusal.code)),

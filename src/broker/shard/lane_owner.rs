@@ -63,7 +63,7 @@ impl LaneObserver for LaneOwner {
                 }
             } else {
                 let former = self.shard.hosting.former();
-                former.durable((*key, self.lane), ends.durable_end);
+                former.durable(*key, self.lane, ends.durable_end);
             }
         }
     }
@@ -71,7 +71,7 @@ impl LaneObserver for LaneOwner {
     fn snapshot(&self, key: PartitionKey) -> Snapshot {
         let hosted = self.hosted(key);
         let hosted = hosted.map(|hosted| RefMut::map(hosted, |it| &mut it.partition));
-        let former = || self.shard.hosting.former().partition((key, self.lane));
+        let former = || self.shard.hosting.former().partition(key, self.lane);
         let Some(mut partition) = hosted.or_else(former) else {
             return Snapshot::default();
         };

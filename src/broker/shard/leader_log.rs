@@ -21,9 +21,10 @@ use crate::error;
 
 /// Reads, writes and awaits one partition's log, under one leader epoch.
 ///
-/// [`LeadershipObserver::became_leader`](super::roles::LeadershipObserver::became_leader) provides
-/// it. Once the core has resigned, each call fails with [`ErrorCode::NotLeaderOrFollower`], even if
-/// the core leads again under a later epoch.
+/// A coordinator gets its log from
+/// [`LeadershipObserver::became_leader`](super::roles::LeadershipObserver::became_leader). Once the
+/// core has resigned, each call fails with [`ErrorCode::NotLeaderOrFollower`], even if the core
+/// leads again under a later epoch.
 #[derive(Clone)]
 pub struct LeaderLog {
     shard: Rc<Shard>,
@@ -41,7 +42,7 @@ impl LeaderLog {
         self.key
     }
 
-    /// The epoch under which this core leads it.
+    /// The leader epoch under which this core leads the partition.
     pub fn epoch(&self) -> LeaderEpoch {
         self.epoch
     }
@@ -58,7 +59,7 @@ impl LeaderLog {
         self.shard.lifecycle.watch_cluster(is_decided).await;
     }
 
-    /// The first offset, and the offset after the last record, committed or not.
+    /// The log start offset and the log end offset. The last records may not be committed yet.
     ///
     /// # Errors
     /// When this core has resigned.
@@ -68,8 +69,8 @@ impl LeaderLog {
     }
 
     /// Reads whole batches, starting with the one that contains `from`: about `bytes_max` bytes,
-    /// and at least one batch. They are durable on this node, but may not be committed yet. Returns
-    /// nothing at the log end.
+    /// and at least one batch. The batches are durable on this node, but may not be committed yet.
+    /// Returns nothing at the log end.
     ///
     /// # Errors
     /// When this core has resigned, or the log can't be read.
@@ -95,8 +96,8 @@ impl LeaderLog {
         }
     }
 
-    /// Whether the partition accepts a batch of a transaction. `verified` says that the coordinator
-    /// was asked. The result is valid until the caller's next `.await`.
+    /// Whether the partition accepts a batch of a transaction. `verified` is the answer of the
+    /// transaction coordinator, if that was asked. The result is valid until the next `.await`.
     ///
     /// # Errors
     /// When this core has resigned.
@@ -112,13 +113,13 @@ impl LeaderLog {
         })
     }
 
-    /// Whether a marker waits for the log, or batches behind one.
+    /// Whether a new batch would have to wait in the partition's line, behind a transaction marker.
     pub fn has_queue(&self) -> bool {
         self.led().is_ok_and(|led| !led.line().is_empty())
     }
 
     /// Appends one batch of records, and returns the offset after it. Batches are in the log in the
-    /// order of the calls. They are not committed yet: see [`LeaderLog::committed`].
+    /// order of the calls. The batch is not committed yet: see [`LeaderLog::committed`].
     ///
     /// # Errors
     /// When nothing of the batch was appended.
@@ -135,13 +136,14 @@ impl LeaderLog {
             origin: AppendOrigin::Coordinator(self.epoch),
             writer: None,
         };
-        let led = self.led().map(drop);
-        let begun = led.map(|()| append::begin_append(&self.shard, &item, &mut 0));
+        // The batch takes its place now, before the future is polled. No scans are needed.
+        let is_led = self.led().map(drop);
+        let begun = is_led.map(|()| append::begin_append(&self.shard, &item, &mut 0));
         async move {
             match begun?.done().await {
                 AppendState::Committing { goal, .. } => Ok(goal.offset),
                 AppendState::Refused(refusal) => Err(refusal),
-                AppendState::Repeated(_) => unreachable!("a coordinator's batch has no sequence"),
+                AppendState::Duplicate(_) => unreachable!("a coordinator's batch has no sequence"),
             }
         }
     }
@@ -157,14 +159,14 @@ impl LeaderLog {
     /// As [`LeaderLog::committed`], for records that clients wait for.
     ///
     /// # Errors
-    /// Also while too few replicas are in sync.
+    /// Also while too few replicas are in sync, instead of waiting for more.
     pub async fn committed_soon(&self, end: Offset) -> Result<(), ErrorCode> {
         self.await_commit(end, false).await
     }
 
     async fn await_commit(&self, end: Offset, awaits_replicas: bool) -> Result<(), ErrorCode> {
         loop {
-            let more = {
+            let reached = {
                 let led = self.led()?;
                 if led.partition.high_watermark() >= end {
                     return Ok(());
@@ -180,10 +182,11 @@ impl LeaderLog {
                 }
                 led.waiters().reach(End::HighWatermark, end)
             };
-            more.await;
+            reached.await;
         }
     }
 
+    /// The partition, if this core still leads it in the same epoch.
     fn led(&self) -> Result<Ref<'_, HostedPartition>, ErrorCode> {
         let led = self.shard.partitions.led(self.key);
         led.filter(|led| led.partition.leader_epoch() == self.epoch)

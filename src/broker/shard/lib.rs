@@ -240,7 +240,7 @@ impl Shard {
             shard.hosting.host(topic, 0..i32::MAX, &mut recovered);
         }
         for key in found {
-            shard.hosting.doubt(key);
+            shard.hosting.mark_if_outdated(key);
         }
         for (key, _) in recovered.keys() {
             tracing::warn!(partition = %key, "a lane has a partition of an unknown topic; it is kept, and not served");

@@ -186,11 +186,7 @@ pub(super) fn assemble(
         controller,
         lane_watch: std::cell::OnceCell::new(),
         hosting: Rc::new(Hosting::new(
-            &base,
-            &producers,
-            &observers,
-            (&moves, &copies),
-            &replicas,
+            &base, &producers, &observers, &moves, &copies, &replicas,
         )),
         rights: Rc::new(base.image.with(|image| Rights::of(image))),
         quotas: CoreQuotas::new(&base),

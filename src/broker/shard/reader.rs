@@ -1,4 +1,4 @@
-//! The one way to the records of a partition.
+//! Reads the records of a partition, from memory, disk or tiered storage.
 //!
 //! Fetches, followers, share groups, coordinators, moves and searches all use a
 //! [`PartitionReader`]. Each caller decides how far it may read. Only this module knows where the
@@ -23,7 +23,7 @@ use super::hosted::{HostedPartition, Partitions};
 use super::tiers::{TierAsk, TieredBatches, TieredLog};
 use crate::error;
 
-/// Reads one partition. It borrows nothing, so it may be held across an `.await`.
+/// Reads one partition. A reader borrows nothing, so it may be held across an `.await`.
 pub(super) struct PartitionReader {
     lane: Rc<Lane>,
     key: PartitionKey,
@@ -32,19 +32,20 @@ pub(super) struct PartitionReader {
 
 /// Where a consumer's next records are.
 pub(super) enum TierRead {
-    /// On the disk, from this offset on.
+    /// On this node, from this offset on: read them with [`PartitionReader::batches`].
     Local(Offset),
-    /// On their way from the store: see [`PartitionReader::downloaded`].
+    /// Being downloaded from tiered storage: wait with [`PartitionReader::downloaded`].
     Downloading,
+    /// In tiered storage, and the download has ended with this result.
     Done(Result<Box<TieredBatches>, ErrorCode>),
 }
 
-/// A read that has begun.
+/// A read of local batches that has begun.
 #[must_use]
 pub(super) enum BatchRead {
-    /// It needed no disk.
+    /// The read has ended without touching the disk.
     Done(ReadResult),
-    /// It needs the disk. The caller may drop it instead of waiting.
+    /// The read needs the disk. The caller may drop it instead of waiting.
     Slow(SlowRead),
 }
 
@@ -72,18 +73,21 @@ impl PartitionReader {
         }
     }
 
-    /// The store and the end of what it serves, if it serves `from`.
-    fn remote(&self, from: Offset) -> Option<(&Rc<TieredLog>, Offset)> {
+    /// If `from` must be read from tiered storage: the tiered log, and the offset at which reads
+    /// become local.
+    fn tier_serving(&self, from: Offset) -> Option<(&Rc<TieredLog>, Offset)> {
         let tier = self.tier.as_ref().filter(|tier| !tier.head().is_empty())?;
         let end = self.lane.ends(self.key)?.start.max(tier.distrusted_end());
         (from < end).then_some((tier, end))
     }
 
-    /// As [`PartitionReader::batches`], if the disk lacks them. Consumers call this first.
+    /// Reads from tiered storage if this node lacks the batches at `from`. Never waits. Consumers
+    /// call this before [`PartitionReader::batches`].
     pub(super) fn tiered(&self, mut from: Offset, ask: TierAsk, until: Offset) -> TierRead {
-        while let Some((tier, end)) = self.remote(from).filter(|_| from < until) {
+        while let Some((tier, end)) = self.tier_serving(from).filter(|_| from < until) {
             match tier.poll_batches(from..end.min(until), ask) {
                 Poll::Pending => return TierRead::Downloading,
+                // These offsets have no batches. Continue after them.
                 Poll::Ready(Ok(gap))
                     if gap.batches.bytes == 0 && gap.batches.next_offset > from =>
                 {
@@ -95,19 +99,21 @@ impl PartitionReader {
         TierRead::Local(from)
     }
 
-    /// Waits until [`PartitionReader::tiered`] has another result.
+    /// Waits for the download after [`TierRead::Downloading`].
     pub(super) async fn downloaded(&self, from: Offset, reader: ReaderId) {
-        if let Some((tier, end)) = self.remote(from) {
-            // The read reports a failure.
+        if let Some((tier, end)) = self.tier_serving(from) {
+            // The next call of `tiered` reports a failure.
             let _ = tier
                 .until_ready(None, || tier.poll_readable(from..end, reader))
                 .await;
         }
     }
 
-    /// Whether the store has what a local read has missed. The disk may have freed the records
-    /// meanwhile, or have damage, or the empty batches of a repair.
-    pub(super) fn has_better(&self, from: Offset, read: &ReadResult) -> bool {
+    /// Whether the result of a local read must be discarded, and tiered storage read instead.
+    ///
+    /// The lane may have freed the records during the read. Or the disk is damaged, or has the
+    /// empty batches that a repair leaves. This then also directs later reads to tiered storage.
+    pub(super) fn falls_back_to_tier(&self, from: Offset, read: &ReadResult) -> bool {
         let Some(tier) = self.tier.as_ref().filter(|tier| from < tier.head().end) else {
             return false;
         };
@@ -124,12 +130,13 @@ impl PartitionReader {
         if is_damaged {
             tier.distrust_the_disk();
         }
-        // A local read would also lack the aborted transactions.
-        self.remote(from).is_some()
+        // Even a successful read is discarded, because the lane no longer has the aborted
+        // transactions of records that it has freed.
+        self.tier_serving(from).is_some()
     }
 
-    /// Reads local batches before `until`, from the one that contains `from`. They have at most
-    /// `bytes_max` bytes, unless the first one is larger.
+    /// Reads local batches before `until`, beginning with the batch that contains `from`. Returns
+    /// at most `bytes_max` bytes, unless the first batch is larger.
     pub(super) fn batches(&self, from: Offset, bytes_max: usize, until: Offset) -> BatchRead {
         match self.lane.read(self.key, from, bytes_max, until) {
             Ok(ReadPlan::Ready(batches)) => BatchRead::Done(Ok(batches)),
@@ -138,7 +145,7 @@ impl PartitionReader {
         }
     }
 
-    /// About `bytes_max` bytes of durable batches, committed or not. `None` if they can't be read.
+    /// Reads about `bytes_max` bytes of durable batches, committed or not. `None` if that fails.
     pub(super) async fn durable(&self, from: Offset, bytes_max: usize) -> Option<Batches> {
         let ends = self.lane.ends(self.key)?;
         // The log may start within the batch that is asked for.
@@ -146,7 +153,7 @@ impl PartitionReader {
         read.finish().await.ok()
     }
 
-    /// The time that the broker has stamped on the batch at `base`, if the lane still has that.
+    /// The `LogAppendTime` of the batch at offset `base`, if the lane still has that batch.
     pub(super) async fn append_time(&self, base: Offset) -> Option<i64> {
         let ends = self.lane.ends(self.key)?;
         let read = self.batches(base.max(ends.start), 1, ends.end);
@@ -166,10 +173,10 @@ impl PartitionReader {
         let search = self
             .lane
             .latest_by_key_except(self.key, key, until, skipped);
-        found(search.await)
+        search_result(search.await)
     }
 
-    /// The first record before `until` with this timestamp or a later one. It waits for the store
+    /// The first record before `until` with this timestamp or a later one. Waits for tiered storage
     /// until `deadline`.
     pub(super) async fn find_time(
         &self,
@@ -179,9 +186,10 @@ impl PartitionReader {
     ) -> Result<Option<TimestampHit>, ErrorCode> {
         let mut searched = Offset(0);
         let mut local = None;
-        // The disk may free more during its search.
+        // The order is: tiered storage, the disk, tiered storage again. The second round covers the
+        // records that the lane has freed while the disk was searched.
         for _ in 0..2 {
-            if let Some((tier, end)) = self.remote(searched) {
+            if let Some((tier, end)) = self.tier_serving(searched) {
                 let search =
                     tier.find_time(&self.lane, searched..end.min(until), time_ms, deadline);
                 if let Some(hit) = Box::pin(search).await? {
@@ -190,14 +198,11 @@ impl PartitionReader {
                 searched = end;
             }
             if local.is_none() {
-                local = Some(
-                    self.lane
-                        .offset_for_timestamp(self.key, time_ms, until)
-                        .await,
-                );
+                let search = self.lane.offset_for_timestamp(self.key, time_ms, until);
+                local = Some(search.await);
             }
         }
-        local.map_or(Ok(None), found)
+        local.map_or(Ok(None), search_result)
     }
 
     /// The first record before `until` that has the largest timestamp.
@@ -207,7 +212,7 @@ impl PartitionReader {
         deadline: Instant,
     ) -> Result<Option<TimestampHit>, ErrorCode> {
         let Some(tier) = &self.tier else {
-            return found(self.lane.offset_of_max_timestamp(self.key, until).await);
+            return search_result(self.lane.offset_of_max_timestamp(self.key, until).await);
         };
         let bound = self
             .lane
@@ -232,8 +237,9 @@ impl PartitionReader {
     ) -> Result<Vec<AbortedTransaction>, ErrorCode> {
         let lane = &self.lane;
         let key = self.key;
-        // The lane determines what it has saved before it first awaits. So no snapshot happens
-        // between the two answers, and each transaction is in exactly one of them.
+        // The partition has the transactions aborted since the last snapshot, the lane the earlier
+        // ones. The lane fixes its set before it first awaits. So no snapshot happens between the
+        // two lookups, and each transaction is in exactly one of them.
         let newest: Vec<AbortedTransaction> = {
             let hosted = partitions.readable(key, ReadFrom::Here);
             let hosted = hosted.ok_or(ErrorCode::NotLeaderOrFollower)?;
@@ -254,11 +260,11 @@ impl PartitionReader {
         Ok(aborted)
     }
 
-    /// The state of the producers at the log end. The log must not change meanwhile.
+    /// Rebuilds the state of the producers at the log end. The log must not change meanwhile.
     pub(super) async fn producers(&self) -> Result<Producers, StorageError> {
         let mut producers = Producers::default();
         let now_ms = wall_ms();
-        let replayed = self.lane.replay_producers(self.key, |one| match one {
+        let replayed = self.lane.replay_producers(self.key, |step| match step {
             ProducerReplay::State { bytes, .. } => {
                 producers = Producers::decode(bytes).expect("this process wrote or checked it");
             }
@@ -272,7 +278,7 @@ impl PartitionReader {
 }
 
 impl BatchRead {
-    /// The batches, from wherever they are.
+    /// Returns the batches, after a read from the disk if that is needed.
     pub(super) async fn finish(self) -> ReadResult {
         match self {
             BatchRead::Done(read) => read,
@@ -282,7 +288,8 @@ impl BatchRead {
 }
 
 impl SlowRead {
-    /// Without `whole_first`, the result is empty if the first batch is too large.
+    /// Reads from the disk. Without `whole_first`, the result is empty if the first batch is too
+    /// large.
     pub(super) fn finish(self, whole_first: bool) -> impl Future<Output = ReadResult> {
         self.0.whole_first(whole_first).read()
     }
@@ -293,8 +300,8 @@ impl SlowRead {
     }
 }
 
-/// The result of a search, for the client.
-fn found<T>(result: Result<Option<T>, StorageError>) -> Result<Option<T>, ErrorCode> {
+/// Converts the error of a search into Kafka's code.
+fn search_result<T>(result: Result<Option<T>, StorageError>) -> Result<Option<T>, ErrorCode> {
     match result {
         // The lane does not know a partition that was never written to.
         Err(StorageError::UnknownPartition(_)) => Ok(None),

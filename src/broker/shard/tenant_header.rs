@@ -1,5 +1,5 @@
-//! A record in a tenant's topic may have the header `tenant-id` only with the id of that tenant.
-//! The header never decides where a record goes. Its readers can rely on it.
+//! A record in a tenant's topic may have the header `tenant-id` only with the id of that tenant, so
+//! that consumers can rely on the header. The header never decides where a record goes.
 
 use std::pin::Pin;
 use std::rc::Rc;
@@ -13,12 +13,14 @@ use streambus_proto::validation::{
 /// The most records and headers that are checked at once, at about 20 ns each.
 const CHECKED_AT_ONCE_MAX: usize = 5_000;
 
-fn names_other(record: &Record<'_>, tenant: &str) -> bool {
+fn names_other_tenant(record: &Record<'_>, tenant: &str) -> bool {
     let mut headers = record.headers.iter();
     headers.any(|it| it.key == TENANT_HEADER.as_bytes() && it.value != Some(tenant.as_bytes()))
 }
 
-/// Whether a batch needs no pass over its records, and so need not wait in its partition's line.
+/// Whether a batch passes validation without a yield, and so need not wait in its partition's line.
+/// Only a small, uncompressed batch for a topic without schemas can. `false` is no refusal: the
+/// full validation then decides.
 pub(super) fn passes_at_once(topic: &TopicValidation, records: &[u8]) -> bool {
     let (Some(tenant), Ok((batch, _))) = (topic.tenant(), BatchView::split_first(records)) else {
         return false;
@@ -26,13 +28,18 @@ pub(super) fn passes_at_once(topic: &TopicValidation, records: &[u8]) -> bool {
     if topic.has_schemas() || batch.codec() != Ok(Codec::None) {
         return false;
     }
-    let mut checked = 0;
-    let mut is_sound = |record: Record<'_>| {
-        checked += 1 + record.headers.len();
-        checked <= CHECKED_AT_ONCE_MAX && !names_other(&record, tenant)
+    let Ok(records) = batch.records_in(batch.body()) else {
+        return false;
     };
-    let records = batch.records_in(batch.body());
-    records.is_ok_and(|mut records| records.all(|record| record.is_ok_and(&mut is_sound)))
+    let mut checked = 0;
+    for record in records {
+        let Ok(record) = record else { return false };
+        checked += 1 + record.headers.len();
+        if checked > CHECKED_AT_ONCE_MAX || names_other_tenant(&record, tenant) {
+            return false;
+        }
+    }
+    true
 }
 
 /// Checks the header of each record, and then its schema if the topic asks for that.
@@ -43,15 +50,16 @@ pub(super) struct TenantHeaderCheck {
 
 impl BatchValidator for TenantHeaderCheck {
     fn check(&self, record: &Record<'_>) -> RecordVerdict {
-        if names_other(record, &self.tenant) {
+        if names_other_tenant(record, &self.tenant) {
             return RecordVerdict::Invalid(format!(
                 "its header {TENANT_HEADER} does not name the topic's tenant; leave it out, or set it to {}",
                 self.tenant
             ));
         }
-        let unchecked = RecordVerdict::Valid(record.headers.len());
-        let schemas = self.schemas.as_ref();
-        schemas.map_or(unchecked, |schemas| schemas.check(record))
+        match &self.schemas {
+            Some(schemas) => schemas.check(record),
+            None => RecordVerdict::Valid(record.headers.len()),
+        }
     }
 
     fn look_up(self: Rc<Self>) -> Pin<Box<dyn Future<Output = Result<(), RegistryUnavailable>>>> {

@@ -1,8 +1,9 @@
 //! Checks the records of a produced batch against their schemas, if its topic asks for that.
 //!
 //! The batch waits in the line of its partition meanwhile, so later batches stay behind it. A pass
-//! over the records runs in steps. If the pass meets schemas that this core has not cached, it
-//! gives up its turn to decompress, the registry is asked, and the pass begins again.
+//! over the records runs in steps. If the pass meets schemas that this core has not cached, the
+//! batch gives up its turn to decompress. The schemas are then fetched from the registry, and the
+//! pass begins again.
 
 use std::borrow::Cow;
 use std::cell::OnceCell;
@@ -26,7 +27,8 @@ use super::tenant_header::TenantHeaderCheck;
 
 /// The work between two yields, in the validator's units: about 100 µs.
 const STEP_UNITS: usize = 5_000;
-/// What a record counts that is not valid yet. Its message or its look-up allocates.
+/// The work that an invalid record counts for, because its message allocates. A record with an
+/// unknown schema counts a tenth of this.
 const FAULT_UNITS: usize = 500;
 
 /// Checks the produced batches of one core against their schemas and tenants.
@@ -50,10 +52,10 @@ impl SchemaChecks {
         self.validator.get_or_init(|| validators.for_core());
     }
 
-    /// Checks all records of a batch whose header and checksum are sound.
+    /// Checks all records of a batch whose header and checksum are valid, and updates the metrics.
     ///
     /// # Errors
-    /// `INVALID_RECORD` with the records at fault, or [`RETRY`] if there is no verdict now.
+    /// `INVALID_RECORD` with the records at fault, or [`RETRY`] if they can't be checked now.
     pub(super) async fn validate(
         &self,
         item: &AppendItem,
@@ -81,16 +83,16 @@ impl SchemaChecks {
         topic: Rc<TopicValidation>,
         lane: &Lane,
     ) -> Result<(), AppendRefusal> {
-        let schemas = || {
+        let schema_validator = || {
             let validator = self.validator.get();
-            let validator = validator.ok_or_else(|| later("this node has no registry"))?;
+            let validator = validator.ok_or_else(|| retry_later("this node has no registry"))?;
             Ok::<_, AppendRefusal>(Rc::clone(validator).begin(Rc::clone(&topic)))
         };
         let validator: Rc<dyn BatchValidator> = match topic.tenant() {
-            None => schemas()?,
+            None => schema_validator()?,
             Some(tenant) => Rc::new(TenantHeaderCheck {
                 tenant: tenant.to_owned(),
-                schemas: topic.has_schemas().then(schemas).transpose()?,
+                schemas: topic.has_schemas().then(schema_validator).transpose()?,
             }),
         };
         let (batch, _) = BatchView::split_first(&item.records).map_err(|error| unsound(&error))?;
@@ -108,22 +110,24 @@ impl SchemaChecks {
                 PassOutcome::Incomplete => {
                     self.metrics.produce.validation.lookups.increment(1);
                     let look_up = Rc::clone(&pass.validator).look_up();
-                    look_up.await.map_err(|why| later(&why.reason))?;
+                    look_up.await.map_err(|why| retry_later(&why.reason))?;
                 }
             }
         }
     }
 }
 
-/// Kafka has no code for a registry that is not ready. Every client retries after this one.
+/// The error for a batch that can't be checked now. Kafka has no code for a registry that is not
+/// ready, but every client retries after this one.
 pub(super) const RETRY: ErrorCode = ErrorCode::NotEnoughReplicas;
 
-fn later(why: &str) -> AppendRefusal {
+fn retry_later(why: &str) -> AppendRefusal {
     let message =
         format!("the records cannot be checked against their schemas now ({why}); send them again");
     AppendRefusal::new(RETRY, message)
 }
 
+/// One pass over all records of a batch.
 struct ValidationPass<'a> {
     batch: BatchView<'a>,
     is_compressed: bool,
@@ -133,7 +137,7 @@ struct ValidationPass<'a> {
 
 enum PassOutcome {
     Valid,
-    /// Some schemas must be looked up.
+    /// Some schemas must be looked up in the registry, and the pass repeated.
     Incomplete,
 }
 
@@ -166,7 +170,7 @@ impl ValidationPass<'_> {
         let mut units = 0;
         for (index, record) in (0..).zip(records) {
             let record = record.map_err(|error| unsound(&error))?;
-            units += 1 + match self.validator.check(&record) {
+            let record_units = match self.validator.check(&record) {
                 RecordVerdict::Valid(units) => units,
                 RecordVerdict::Unknown => {
                     outcome = PassOutcome::Incomplete;
@@ -176,14 +180,18 @@ impl ValidationPass<'_> {
                     faults.push((index, Cow::Owned(why)));
                     FAULT_UNITS
                 }
+                // The check runs on another thread, so it costs this core nothing.
                 RecordVerdict::Slow(check) => {
                     let verdict = off_core(check)
                         .await
-                        .map_err(|_| later("too many checks wait"))?;
-                    faults.extend(verdict.err().map(|why| (index, Cow::Owned(why))));
+                        .map_err(|_| retry_later("too many checks wait"))?;
+                    if let Err(why) = verdict {
+                        faults.push((index, Cow::Owned(why)));
+                    }
                     0
                 }
             };
+            units += 1 + record_units;
             if faults.len() == NAMED_RECORDS_MAX {
                 return Err(self.refusal(faults));
             }
@@ -198,6 +206,7 @@ impl ValidationPass<'_> {
         }
     }
 
+    /// The refusal that names the invalid records, each by its index in the batch.
     fn refusal(&self, faults: Vec<(i32, Cow<'static, str>)>) -> AppendRefusal {
         let bound = if faults.len() == NAMED_RECORDS_MAX {
             "at least "

@@ -31,10 +31,12 @@ use crate::asks::TransactionLink;
 use crate::hosted::Partitions;
 use crate::lease::NodeLease;
 
-/// How often the coordinator is asked about a batch. Usually the first batch of a transaction
-/// arrives before the marker of the previous one. The coordinator answers after that marker, so its
-/// first answer is outdated, and the second is not.
-const ASKED_MAX: usize = 3;
+/// The most times that the coordinator is asked about one batch. Two are usual:
+///
+/// 1. The first batch of a transaction arrives before the marker of the previous transaction.
+/// 2. The coordinator answers only after that marker is written.
+/// 3. The marker has made the answer outdated, so the partition asks again. That answer holds.
+const ATTEMPTS_MAX: usize = 3;
 
 /// The queues of batches that wait for verification.
 #[derive(Default)]
@@ -45,8 +47,7 @@ impl Verifications {
         self.0.borrow().get(&(key, producer)).cloned()
     }
 
-    /// Removes a queue once it is empty.
-    fn left(&self, key: PartitionKey, producer: ProducerId) {
+    fn remove_if_empty(&self, key: PartitionKey, producer: ProducerId) {
         let mut lines = self.0.borrow_mut();
         if lines
             .get(&(key, producer))
@@ -56,7 +57,7 @@ impl Verifications {
         }
     }
 
-    fn begin_line(&self, key: PartitionKey, producer: ProducerId) -> Rc<Line> {
+    fn create_line(&self, key: PartitionKey, producer: ProducerId) -> Rc<Line> {
         let line = Rc::<Line>::default();
         let before = self
             .0
@@ -68,47 +69,45 @@ impl Verifications {
 }
 
 /// Queues a client's batch for verification, if it starts a transaction in its partition or
-/// follows a batch that does. Otherwise returns it.
-pub(super) fn verify_first(
+/// follows a batch that does. A task then appends the batch. Any other batch is returned in
+/// `Continue`, for the caller to append.
+pub(super) fn queue_if_unverified(
     shard: &Rc<Shard>,
     item: &AppendItem,
-    judged: CheckedBatch,
+    checked: CheckedBatch,
 ) -> ControlFlow<AppendProgress, CheckedBatch> {
-    let facts = match judged.inspected.transactional() {
+    let facts = match checked.inspected.transactional_facts() {
         Some(facts) if item.origin == AppendOrigin::Client => facts,
-        _ => return ControlFlow::Continue(judged),
+        _ => return ControlFlow::Continue(checked),
     };
     let Some(producer) = facts.producer.map(|producer| producer.producer_id) else {
-        return ControlFlow::Continue(judged);
+        return ControlFlow::Continue(checked);
     };
     let key = item.key;
     let line = match shard.coordinators.verifications.line(key, producer) {
         Some(line) => line,
-        None if unverified(&shard.partitions, key, &facts).is_none() => {
-            return ControlFlow::Continue(judged);
+        None if verification_guard(&shard.partitions, key, &facts).is_none() => {
+            return ControlFlow::Continue(checked);
         }
-        // Its coordinator is out of reach too. Only the append's refusal sends the client away.
+        // A node that is cut off can't reach the coordinator either. The append refuses the batch
+        // with `NOT_LEADER_OR_FOLLOWER`, and only that error sends the client to another node.
         None if is_cut_off(&shard.lease, &shard.partitions, key) => {
-            return ControlFlow::Continue(judged);
+            return ControlFlow::Continue(checked);
         }
-        None => shard.coordinators.verifications.begin_line(key, producer),
+        None => shard.coordinators.verifications.create_line(key, producer),
     };
     let place = line.join();
     let shard = Rc::clone(shard);
     let mut item = item.clone();
-    let turn = spawn(async move {
+    let task = spawn(async move {
         place.first().await;
-        let pending = match verify_batch(&shard, &item, &facts).await {
+        let state = match verify_batch(&shard, &item, &facts).await {
             Ok(verified) => {
                 if let Some(verified) = verified {
                     item.origin = AppendOrigin::VerifiedClient(verified);
                 }
-                shard
-                    .writers
-                    .appender
-                    .begin_judged(&item, judged)
-                    .done()
-                    .await
+                let appender = &shard.writers.appender;
+                appender.append_or_queue(&item, checked).done().await
             }
             Err(refusal) => {
                 if let Some(mut led) = shard.partitions.led_mut(key) {
@@ -119,10 +118,11 @@ pub(super) fn verify_first(
             }
         };
         drop(place);
-        shard.coordinators.verifications.left(key, producer);
-        pending
+        let verifications = &shard.coordinators.verifications;
+        verifications.remove_if_empty(key, producer);
+        state
     });
-    ControlFlow::Break(AppendProgress::InLine(turn.lasting()))
+    ControlFlow::Break(AppendProgress::InLine(task.lasting()))
 }
 
 fn is_cut_off(lease: &NodeLease, partitions: &Partitions, key: PartitionKey) -> bool {
@@ -130,22 +130,23 @@ fn is_cut_off(lease: &NodeLease, partitions: &Partitions, key: PartitionKey) -> 
     led.is_some_and(|led| !lease.may_append(&led))
 }
 
-/// Whether a batch starts a transaction in its partition, so that the coordinator must be
-/// asked.
-fn unverified(
+/// The guard for a verification, if the batch starts a transaction in its partition. `None` if the
+/// coordinator need not be asked.
+fn verification_guard(
     partitions: &Partitions,
     key: PartitionKey,
     facts: &BatchFacts,
 ) -> Option<VerificationGuard> {
     let led = partitions.led(key)?;
     match led.partition.admit(facts, usize::MAX) {
-        Admission::VerifyFirst(unverified) => Some(unverified),
+        Admission::VerifyFirst(guard) => Some(guard),
         _ => None,
     }
 }
 
+/// As [`verify`], for the batch of a produce request.
 async fn verify_batch(
-    shard: &Rc<Shard>,
+    shard: &Shard,
     item: &AppendItem,
     facts: &BatchFacts,
 ) -> Result<Option<Verification>, AppendRefusal> {
@@ -163,62 +164,65 @@ async fn verify_batch(
 }
 
 /// Asks the coordinator about a batch that would start a transaction in a partition of this
-/// core. With transactions v2, the partition takes part from then on. Returns `None` if there
-/// is no need to ask.
+/// core. With transactions v2, this also adds the partition to the transaction. Returns `None` if
+/// there is no need to ask.
 ///
 /// # Errors
 /// The code for the client, which depends on the client's version.
 pub async fn verify(
-    shard: &Rc<Shard>,
+    shard: &Shard,
     key: PartitionKey,
     facts: &BatchFacts,
     transactional_id: &str,
     asker: Asker,
 ) -> Result<Option<Verification>, ErrorCode> {
     let mut verified = None;
-    for _ in 0..ASKED_MAX {
+    for _ in 0..ATTEMPTS_MAX {
         verified = verify_once(shard, key, facts, transactional_id, asker).await?;
-        let holds = |verified| {
-            let led = shard.partitions.led(key)?;
-            let admission = led.partition.admit_verified(facts, usize::MAX, verified);
-            Some(!matches!(admission, Admission::VerifyFirst(_)))
-        };
-        if verified.and_then(holds) != Some(false) {
+        let is_outdated = verified.is_some_and(|verified| {
+            shard.partitions.led(key).is_some_and(|led| {
+                let admission = led.partition.admit_verified(facts, usize::MAX, verified);
+                matches!(admission, Admission::VerifyFirst(_))
+            })
+        });
+        if !is_outdated {
             break;
         }
     }
     Ok(verified)
 }
 
+/// One attempt of [`verify`].
 async fn verify_once(
-    shard: &Rc<Shard>,
+    shard: &Shard,
     key: PartitionKey,
     facts: &BatchFacts,
     transactional_id: &str,
     asker: Asker,
 ) -> Result<Option<Verification>, ErrorCode> {
-    let Some((unverified, written)) = unverified(&shard.partitions, key, facts).zip(facts.producer)
-    else {
+    let guard = verification_guard(&shard.partitions, key, facts);
+    let (Some(guard), Some(producer)) = (guard, facts.producer) else {
         return Ok(None);
     };
-    let epoch_is_new = asker.version() == TransactionVersion::V2;
+    let is_v2 = asker.version() == TransactionVersion::V2;
     let verified = Verification {
-        asked: unverified,
-        epoch_is_new,
+        asked: guard,
+        epoch_is_new: is_v2,
     };
-    let (topic, is_wanted) = shard.image(|image| {
+    let (topic, is_enabled) = shard.image(|image| {
         let topic = image.topic_by_id(key.topic);
-        let is_wanted = image.settings().transactions.partition_verification_enable;
-        (topic.map(|topic| (&*topic.name).into()), is_wanted)
+        let is_enabled = image.settings().transactions.partition_verification_enable;
+        (topic.map(|topic| (&*topic.name).into()), is_enabled)
     });
-    if !epoch_is_new && !is_wanted {
+    // With transactions v2 the question also adds the partition, so no setting turns it off.
+    if !is_v2 && !is_enabled {
         return Ok(Some(verified));
     }
     let question = ParticipationQuery {
         transactional_id: transactional_id.into(),
         producer: ProducerIdAndEpoch {
-            id: written.producer_id,
-            epoch: written.producer_epoch,
+            id: producer.producer_id,
+            epoch: producer.producer_epoch,
         },
         partition: TopicPartition {
             topic: topic.ok_or(ErrorCode::UnknownTopicOrPartition)?,
@@ -226,28 +230,37 @@ async fn verify_once(
         },
         asker,
     };
-    let service = shard.coordinators.transactions.service();
-    let coordinator = service.and_then(|service| service.partition_of(transactional_id));
-    let remote = coordinator
+    ask_coordinator(&shard.coordinators.transactions, &shard.messenger, question).await?;
+    Ok(Some(verified))
+}
+
+/// As [`takes_part_here`], for a coordinator on any node.
+async fn ask_coordinator(
+    transactions: &TransactionLink,
+    messenger: &Messenger,
+    question: ParticipationQuery,
+) -> Result<(), ErrorCode> {
+    let service = transactions.service();
+    let state_partition =
+        service.and_then(|service| service.partition_of(&question.transactional_id));
+    let remote_core = state_partition
         .ok()
-        .and_then(|key| shard.image.remote_leader(key));
-    let answer = match remote {
-        Some(core) => {
-            let codes = shard
-                .messenger
-                .nodes
-                .ask(core, Request::ParticipationQuery(question))
-                .await;
-            let answer = codes.first().map(|result| result.map(drop));
-            answer.unwrap_or_else(|| Err(Refusal::StillCompleting.code(asker)))
-        }
-        None => takes_part_here(&shard.coordinators.transactions, &shard.messenger, question).await,
+        .and_then(|key| messenger.image.remote_leader(key));
+    let Some(core) = remote_core else {
+        return takes_part_here(transactions, messenger, question).await;
     };
-    answer.map(|()| Some(verified))
+    let asker = question.asker;
+    let request = Request::ParticipationQuery(question);
+    let results = messenger.nodes.ask(core, request).await;
+    match results.first() {
+        Some(result) => result.map(drop),
+        // The other node has not answered. This code makes the client retry.
+        None => Err(Refusal::StillCompleting.code(asker)),
+    }
 }
 
 /// Asks the coordinator of a transaction, which is on this node, whether a partition takes
-/// part. With transactions v2, it does from then on.
+/// part. With transactions v2, adds the partition to the transaction instead.
 pub(super) async fn takes_part_here(
     transactions: &TransactionLink,
     messenger: &Messenger,
@@ -272,8 +285,8 @@ pub(super) async fn takes_part_here(
             partitions,
         }
     };
-    // The coordinator answers only once its records are committed. That may take until other
-    // nodes return, and each retry of the client would wait here with its batch.
+    // The coordinator answers only once its records are committed, which may take until other nodes
+    // return. Without a limit, each retry of the client would pile up here with its batch.
     let wait_ms = messenger
         .image
         .with(|image| image.settings().transactions.completion_wait_max_ms);

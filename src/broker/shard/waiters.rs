@@ -1,10 +1,12 @@
 //! The requests that wait for a partition, ordered by offset.
 //!
 //! Every request that waits for a partition to reach an offset waits here: produce requests for
-//! their commit, fetches for the next record, coordinators for their own records. So a commit wakes
-//! the requests whose offset it has reached and touches no others, however many wait. A fetch that
-//! needs several bytes does not know which offset brings them, so the partition counts bytes for
-//! it. Dropping the future ends the wait.
+//! their commit, fetches for the next record, coordinators for their own records. This does the job
+//! of Kafka's purgatory. A commit wakes the requests whose offset it has reached and touches no
+//! others, however many wait. Dropping the future ends the wait.
+//!
+//! A fetch with a larger `fetch.min.bytes` can't know which offset brings enough bytes. So each of
+//! its partitions counts new bytes for it.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -23,7 +25,7 @@ pub(super) enum End {
     HighWatermark,
     /// The last stable offset: no transaction before it is open.
     LastStable,
-    /// Everything before it is on the disk of this node.
+    /// The durable end: everything before it is on the disk of this node.
     Durable,
 }
 
@@ -40,6 +42,7 @@ impl End {
 /// A request that waits for an offset.
 #[derive(Debug)]
 enum Waiter {
+    /// A task that waits for a commit.
     Task(Waker),
     /// A fetch that any new record satisfies.
     Fetch(Rc<FetchWait>),
@@ -55,24 +58,24 @@ struct ByteWaiter {
 
 /// The requests that wait for one of the ends.
 #[derive(Debug, Default)]
-struct Queue {
+struct EndQueue {
     /// Ordered by offset, then by arrival.
     by_offset: RefCell<BTreeMap<(Offset, u64), Waiter>>,
-    /// Ordered by arrival.
-    counted: RefCell<BTreeMap<u64, ByteWaiter>>,
+    /// The fetches that count bytes, ordered by arrival.
+    by_bytes: RefCell<BTreeMap<u64, ByteWaiter>>,
 }
 
 /// The requests that wait for one partition.
 #[derive(Debug, Default)]
 pub(super) struct Waiters {
-    high_watermark: Queue,
-    last_stable: Queue,
-    durable: Queue,
+    high_watermark: EndQueue,
+    last_stable: EndQueue,
+    durable: EndQueue,
     next_id: Cell<u64>,
 }
 
 impl Waiters {
-    fn queue(&self, end: End) -> &Queue {
+    fn queue(&self, end: End) -> &EndQueue {
         match end {
             End::HighWatermark => &self.high_watermark,
             End::LastStable => &self.last_stable,
@@ -80,14 +83,16 @@ impl Waiters {
         }
     }
 
-    fn id(&self) -> u64 {
-        self.next_id.replace(self.next_id.get() + 1)
+    fn allocate_id(&self) -> u64 {
+        let id = self.next_id.get();
+        self.next_id.set(id + 1);
+        id
     }
 
-    /// Waits until an end has reached `offset`, or all waiters are woken. The caller must check
-    /// again.
-    pub(super) fn reach(self: &Rc<Self>, end: End, offset: Offset) -> Reach {
-        Reach {
+    /// Waits until an end has reached `offset`. The wait also ends after [`Waiters::wake_all`] or
+    /// [`Waiters::wake_writers`], so the caller must check the end again.
+    pub(super) fn reach(self: &Rc<Self>, end: End, offset: Offset) -> OffsetWait {
+        OffsetWait {
             waiters: Rc::clone(self),
             end,
             offset,
@@ -105,19 +110,20 @@ impl Waiters {
         bytes_max: usize,
     ) -> FetchEntry {
         let queue = self.queue(end);
-        let id = self.id();
+        let id = self.allocate_id();
         let fetch = Rc::clone(fetch);
-        let wants_any = fetch.missing.get() <= 1 && bytes_max > 0;
+        // If any record is enough, the fetch waits for the next offset, and no bytes are counted.
+        let wants_any = fetch.missing_bytes.get() <= 1 && bytes_max > 0;
         let offset = wants_any.then(|| seen.next());
         if let Some(offset) = offset {
             let mut by_offset = queue.by_offset.borrow_mut();
             by_offset.insert((offset, id), Waiter::Fetch(fetch));
         } else {
-            let counted = ByteWaiter {
+            let waiter = ByteWaiter {
                 fetch,
                 bytes_left: bytes_max,
             };
-            queue.counted.borrow_mut().insert(id, counted);
+            queue.by_bytes.borrow_mut().insert(id, waiter);
         }
         FetchEntry {
             waiters: Rc::clone(self),
@@ -127,10 +133,10 @@ impl Waiters {
         }
     }
 
-    /// Called when an end has reached `offset`. Wakes the requests that waited for it. `bytes`
-    /// returns the bytes of the records that the end has passed; it is called only if a fetch
-    /// counts bytes.
-    pub(super) fn reached(&self, end: End, offset: Offset, bytes: impl FnOnce() -> usize) {
+    /// Wakes the requests that are satisfied now that an end has reached `offset`. `new_bytes`
+    /// returns the size of the records that the end has passed. It is called only if a fetch counts
+    /// bytes.
+    pub(super) fn wake_up_to(&self, end: End, offset: Offset, new_bytes: impl FnOnce() -> usize) {
         let queue = self.queue(end);
         loop {
             let waiter = match queue.by_offset.borrow_mut().first_entry() {
@@ -142,19 +148,21 @@ impl Waiters {
                 Waiter::Fetch(fetch) => fetch.wake(),
             }
         }
-        let mut counted = queue.counted.borrow_mut();
-        if counted.is_empty() {
+        let mut by_bytes = queue.by_bytes.borrow_mut();
+        if by_bytes.is_empty() {
             return;
         }
-        let bytes = bytes();
-        counted.retain(|_, one| {
-            let useful = bytes.min(one.bytes_left);
-            one.bytes_left -= useful;
-            !one.fetch.found(useful)
+        let bytes = new_bytes();
+        by_bytes.retain(|_, waiter| {
+            let useful = bytes.min(waiter.bytes_left);
+            waiter.bytes_left -= useful;
+            let has_enough = waiter.fetch.count_bytes(useful);
+            !has_enough
         });
     }
 
-    /// Wakes the requests that wait for a commit, because the lane may never write it.
+    /// Wakes the requests that wait for a commit, because that commit may never happen. Fetches
+    /// keep waiting.
     pub(super) fn wake_writers(&self) {
         for queue in [&self.high_watermark, &self.durable] {
             let mut by_offset = queue.by_offset.borrow_mut();
@@ -168,11 +176,11 @@ impl Waiters {
         }
     }
 
-    /// Wakes all requests: the partition was moved or deleted.
+    /// Wakes all requests: the partition has a new role, or was moved or deleted.
     pub(super) fn wake_all(&self) {
         for queue in [&self.high_watermark, &self.last_stable, &self.durable] {
             // One delta may change the roles of very many partitions, and most are idle.
-            if queue.by_offset.borrow().is_empty() && queue.counted.borrow().is_empty() {
+            if queue.by_offset.borrow().is_empty() && queue.by_bytes.borrow().is_empty() {
                 continue;
             }
             for waiter in queue.by_offset.take().into_values() {
@@ -181,8 +189,8 @@ impl Waiters {
                     Waiter::Fetch(fetch) => fetch.wake(),
                 }
             }
-            for counted in queue.counted.take().into_values() {
-                counted.fetch.wake();
+            for waiter in queue.by_bytes.take().into_values() {
+                waiter.fetch.wake();
             }
         }
     }
@@ -192,22 +200,23 @@ impl Waiters {
     pub(super) fn len(&self) -> usize {
         let queues = [&self.high_watermark, &self.last_stable, &self.durable].into_iter();
         let lens =
-            queues.map(|queue| queue.by_offset.borrow().len() + queue.counted.borrow().len());
+            queues.map(|queue| queue.by_offset.borrow().len() + queue.by_bytes.borrow().len());
         lens.sum()
     }
 }
 
-/// See [`Waiters::reach`].
+/// The future of [`Waiters::reach`]. The first poll adds an entry to the queue, and the future is
+/// ready once a wake has removed that entry.
 #[derive(Debug)]
-pub(super) struct Reach {
+pub(super) struct OffsetWait {
     waiters: Rc<Waiters>,
     end: End,
     offset: Offset,
-    /// Set once the request waits.
+    /// The id of the entry. `None` before the first poll.
     id: Option<u64>,
 }
 
-impl Future for Reach {
+impl Future for OffsetWait {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
@@ -219,7 +228,7 @@ impl Future for Reach {
             };
             waker.clone_from(cx.waker());
         } else {
-            let id = waiters.id();
+            let id = waiters.allocate_id();
             by_offset.insert((self.offset, id), Waiter::Task(cx.waker().clone()));
             self.id = Some(id);
         }
@@ -227,7 +236,7 @@ impl Future for Reach {
     }
 }
 
-impl Drop for Reach {
+impl Drop for OffsetWait {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             let mut by_offset = self.waiters.queue(self.end).by_offset.borrow_mut();
@@ -241,16 +250,16 @@ impl Drop for Reach {
 #[derive(Debug)]
 pub(super) struct FetchWait {
     /// The bytes that must still become readable.
-    missing: Cell<usize>,
+    missing_bytes: Cell<usize>,
     is_woken: Cell<bool>,
     waker: RefCell<Option<Waker>>,
 }
 
 impl FetchWait {
-    /// A wait for `missing` bytes.
-    pub(super) fn new(missing: usize) -> Rc<FetchWait> {
+    /// A wait for this many bytes.
+    pub(super) fn new(missing_bytes: usize) -> Rc<FetchWait> {
         Rc::new(FetchWait {
-            missing: Cell::new(missing),
+            missing_bytes: Cell::new(missing_bytes),
             is_woken: Cell::new(false),
             waker: RefCell::new(None),
         })
@@ -258,9 +267,9 @@ impl FetchWait {
 
     /// Counts bytes that have become readable. Wakes the fetch and returns `true` if that is
     /// enough.
-    pub(super) fn found(&self, bytes: usize) -> bool {
-        let missing = self.missing.get().saturating_sub(bytes);
-        self.missing.set(missing);
+    pub(super) fn count_bytes(&self, bytes: usize) -> bool {
+        let missing = self.missing_bytes.get().saturating_sub(bytes);
+        self.missing_bytes.set(missing);
         if missing == 0 {
             self.wake();
         }
@@ -288,7 +297,7 @@ impl FetchWait {
     }
 }
 
-/// The entry of a fetch in the waiters of one partition.
+/// The entry of a fetch in the waiters of one partition. Dropping it removes the fetch from there.
 #[derive(Debug)]
 pub(super) struct FetchEntry {
     waiters: Rc<Waiters>,
@@ -303,7 +312,7 @@ impl Drop for FetchEntry {
         let queue = self.waiters.queue(self.end);
         match self.offset {
             Some(offset) => drop(queue.by_offset.borrow_mut().remove(&(offset, self.id))),
-            None => drop(queue.counted.borrow_mut().remove(&self.id)),
+            None => drop(queue.by_bytes.borrow_mut().remove(&self.id)),
         }
     }
 }
@@ -342,16 +351,16 @@ mod tests {
         let mut cx = Context::from_waker(&waker);
         let ends = [9, 3, 5, 5, 7, 20];
         let wait = |end| waiters.reach(End::HighWatermark, Offset(end));
-        let mut waits: Vec<Reach> = ends.map(wait).into();
+        let mut waits: Vec<OffsetWait> = ends.map(wait).into();
         for wait in &mut waits {
             assert!(Pin::new(wait).poll(&mut cx).is_pending());
         }
-        let mut left = |waits: &mut Vec<Reach>| {
+        let mut left = |waits: &mut Vec<OffsetWait>| {
             waits.retain_mut(|wait| Pin::new(wait).poll(&mut cx).is_pending());
             waits.len()
         };
         let committed = |end| {
-            waiters.reached(End::HighWatermark, Offset(end), || {
+            waiters.wake_up_to(End::HighWatermark, Offset(end), || {
                 unreachable!("none counts")
             });
             woken.0.load(Ordering::Relaxed)
@@ -390,7 +399,7 @@ mod tests {
             let entries: Vec<_> = partitions.iter().zip(bytes_max).map(add).collect();
             let mut woken = None;
             for (step, (partition, bytes)) in (1..).zip(growth) {
-                partitions[*partition].reached(End::LastStable, Offset(step), || *bytes);
+                partitions[*partition].wake_up_to(End::LastStable, Offset(step), || *bytes);
                 if woken.is_none() && is_woken(&fetch) {
                     woken = Some(step);
                 }
@@ -412,11 +421,11 @@ mod tests {
             (fetch, entry)
         });
         let woken = || fetches.each_ref().map(|(fetch, _)| is_woken(fetch));
-        waiters.reached(End::HighWatermark, Offset(7), || 1);
+        waiters.wake_up_to(End::HighWatermark, Offset(7), || 1);
         assert_eq!(woken(), [false, false]);
-        waiters.reached(End::HighWatermark, Offset(8), || 1);
+        waiters.wake_up_to(End::HighWatermark, Offset(8), || 1);
         assert_eq!(woken(), [true, false]);
-        waiters.reached(End::LastStable, Offset(9), || 1);
+        waiters.wake_up_to(End::LastStable, Offset(9), || 1);
         assert_eq!(woken(), [true, true]);
     }
 }

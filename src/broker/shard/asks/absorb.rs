@@ -28,13 +28,13 @@ impl Ask for Absorb {
                 continue;
             }
             shard.absorb(delta);
-            let are_defaults = |change: &Change| {
+            let may_change_defaults = |change: &Change| {
                 matches!(
                     change,
                     Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. }
                 )
             };
-            if delta.changes.iter().any(are_defaults) {
+            if delta.changes.iter().any(may_change_defaults) {
                 shard.hosting.refresh_all().await;
             }
             yield_if_needed().await;
@@ -42,6 +42,7 @@ impl Ask for Absorb {
     }
 }
 
+/// The delta that a core gets with the planted bug `a-core-misses-producer-ids`.
 fn without_producer_ids(delta: &Delta) -> Delta {
     let mut delta = delta.clone();
     let is_other = |change: &Change| !matches!(change, Change::ProducerIdsAllocated { .. });

@@ -14,11 +14,11 @@ use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::tracer;
 
-use super::owners::{AboutPartition, CORE_ENDED, PARTITIONS_PER_STEP};
+use super::owners::{AboutPartition, CORE_ENDED, CoreItems, PARTITIONS_PER_STEP, place_results};
 use super::{Ask, RemoteAnswer};
 use crate::CoreImage;
 use crate::RefusedBatches;
-use crate::append::AppendState;
+use crate::append::{AppendState, Appender};
 use crate::{CommitStages, Shard, append};
 
 /// Batches to append.
@@ -30,20 +30,15 @@ impl Ask for Append {
     type Answer = Box<(Vec<AppendOutcome>, CommitStages)>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
-        let turn = shard.writers.appender.join_remote_line();
+        let appender = &shard.writers.appender;
+        let turn = appender.join_remote_line();
         turn.first().await;
-        let pending = append_counted(&shard, self.0, Some(turn)).await;
-        Box::new(
-            shard
-                .writers
-                .appender
-                .committed_in_stages(pending, traced_now())
-                .await,
-        )
+        let states = append_and_count(&shard, self.0, Some(turn)).await;
+        Box::new(appender.committed_in_stages(states, traced_now()).await)
     }
 }
 
-/// The time, if requests are traced.
+/// The current time, or `None` if requests are not traced.
 fn traced_now() -> Option<Instant> {
     tracer().map(|_| now())
 }
@@ -55,29 +50,29 @@ pub struct AppendItem {
     pub key: PartitionKey,
     /// The batch as produced.
     pub records: Buf,
-    /// Which replicas must have it before it is acknowledged.
+    /// Which replicas must have the batch before it is acknowledged.
     pub acks: Acks,
-    /// The lowest sequence of the batch's producer that this connection's core refused earlier, if
-    /// any. It must be appended first.
+    /// The lowest sequence of this producer that the connection's core has refused, if any. That
+    /// batch must be appended first: see `RefusedBatches`.
     pub awaited: Option<i32>,
-    /// Who writes it.
+    /// Who writes the batch.
     pub origin: AppendOrigin,
-    /// The connection that waits if the batch must be decompressed.
+    /// The connection that sent the batch. Connections take turns to have batches decompressed.
     pub connection: ConnectionKey,
     /// The transactional producer that the request names, if any.
     pub writer: Option<Arc<TransactionalWriter>>,
 }
 
-/// Tells the connections of a node apart. The default is for batches of the broker itself.
+/// Identifies a connection within a node. The default is for batches of the broker itself.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Hash)]
 pub struct ConnectionKey(pub u64);
 
 /// Which replicas of a partition must have a batch durably before it is acknowledged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Acks {
-    /// The leader's (`acks=1`).
+    /// Only the leader (`acks=1`).
     Leader,
-    /// All that are in sync (`acks=all`).
+    /// All in-sync replicas (`acks=all`).
     All {
         /// When the client is answered even if other nodes have not confirmed the batch. `None` to
         /// wait for as long as this core leads the partition.
@@ -124,7 +119,7 @@ pub struct AppendReceipt {
     pub record_count: u32,
 }
 
-/// A refused batch. Nothing of it was appended.
+/// Why a batch is not acknowledged. Nothing was appended, unless the wait for the commit failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AppendRefusal {
     /// Kafka's code.
@@ -159,46 +154,53 @@ impl AboutPartition for AppendItem {
     }
 }
 
-/// Batches that were handed in on this core and on others, each with its place in the request.
+/// The batches of one request while they wait for their commits, on this core and on others.
 pub struct PendingAppends {
-    shard: Rc<Shard>,
+    appender: Rc<Appender>,
+    /// The number of batches in the request.
     count: usize,
-    /// When those of this core were in the log, if requests are traced.
+    /// When this core's batches were in the log, if requests are traced.
     appended: Option<Instant>,
-    here: Option<(Vec<usize>, Vec<AppendState>)>,
-    remote: Vec<(Vec<usize>, RemoteAnswer<Append>)>,
+    /// The states of this core's batches.
+    here: CoreItems<AppendState>,
+    remote: Vec<RemoteAppends>,
+}
+
+/// The batches of a request that went to one other core.
+struct RemoteAppends {
+    /// The index of each batch in the request.
+    indexes: Vec<usize>,
+    answer: RemoteAnswer<Append>,
 }
 
 impl PendingAppends {
-    /// Whether some batches went to other cores. Those that are not in a log yet are lost if this
-    /// is dropped.
+    /// Whether some batches went to other cores. Dropping `self` loses any of them that is not in
+    /// a log yet.
     pub fn leaves_core(&self) -> bool {
         !self.remote.is_empty()
     }
 
-    /// The batches that this core has refused at once, by their places in the request.
+    /// The refusals that this core has made before any commit, by the batch's index in the request.
     pub fn refused_here(&self) -> FxHashMap<usize, &AppendRefusal> {
-        let here = self.here.iter();
-        let batches = here.flat_map(|(places, pending)| places.iter().zip(pending));
-        let refused = batches.filter_map(|(place, pending)| match pending {
-            AppendState::Refused(refusal) => Some((*place, refusal)),
-            AppendState::Committing { .. } | AppendState::Repeated(_) => None,
+        let batches = self.here.indexes.iter().zip(&self.here.items);
+        let refused = batches.filter_map(|(index, state)| match state {
+            AppendState::Refused(refusal) => Some((*index, refusal)),
+            AppendState::Committing { .. } | AppendState::Duplicate(_) => None,
         });
         refused.collect()
     }
 
     /// Bytes that this core's refusals hold until the response is written.
     pub fn refusal_bytes(&self) -> usize {
-        let pending = self.here.iter().flat_map(|(_, pending)| pending);
-        let bytes = |one: &AppendState| match one {
+        let bytes = |state: &AppendState| match state {
             AppendState::Refused(refusal) => {
-                let named = refusal.records.iter();
-                let named = named.map(|record| size_of_val(record) + record.1.len());
-                refusal.message.len() + named.sum::<usize>()
+                let records = refusal.records.iter();
+                let records = records.map(|record| size_of_val(record) + record.1.len());
+                refusal.message.len() + records.sum::<usize>()
             }
-            AppendState::Committing { .. } | AppendState::Repeated(_) => 0,
+            AppendState::Committing { .. } | AppendState::Duplicate(_) => 0,
         };
-        pending.map(bytes).sum()
+        self.here.items.iter().map(bytes).sum()
     }
 
     /// Waits until all batches are committed, or can never be.
@@ -206,28 +208,21 @@ impl PendingAppends {
         self.committed_in_stages().await.0
     }
 
-    /// Waits for the outcomes, and adds the stages of the commit on the core that took longest.
+    /// As [`PendingAppends::committed`]. Also returns the stages of the commit on the slowest core.
     pub async fn committed_in_stages(self) -> (Vec<AppendOutcome>, CommitStages) {
-        let (places, pending) = self.here.unwrap_or_default();
-        let (here, mut slowest) = self
-            .shard
-            .writers
+        let (local_outcomes, mut slowest) = self
             .appender
-            .committed_in_stages(pending, self.appended)
+            .committed_in_stages(self.here.items, self.appended)
             .await;
         if self.remote.is_empty() {
-            return (here, slowest);
+            return (local_outcomes, slowest);
         }
         let unanswered = || Err(CORE_ENDED.into());
         let mut outcomes: Vec<AppendOutcome> = (0..self.count).map(|_| unanswered()).collect();
-        for (place, outcome) in places.into_iter().zip(here) {
-            outcomes[place] = outcome;
-        }
-        for (places, call) in self.remote {
-            let (there, stages) = *call.await.unwrap_or_default();
-            for (place, outcome) in places.into_iter().zip(there) {
-                outcomes[place] = outcome;
-            }
+        place_results(&mut outcomes, &self.here.indexes, local_outcomes);
+        for RemoteAppends { indexes, answer } in self.remote {
+            let (remote_outcomes, stages) = *answer.await.unwrap_or_default();
+            place_results(&mut outcomes, &indexes, remote_outcomes);
             slowest = std::cmp::max_by_key(slowest, stages, CommitStages::total);
         }
         (outcomes, slowest)
@@ -238,35 +233,43 @@ impl PendingAppends {
 /// in the logs in order, and the others are on their way in order.
 pub async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> PendingAppends {
     let mut appending = PendingAppends {
-        shard: Rc::clone(shard),
+        appender: Rc::clone(&shard.writers.appender),
         count: items.len(),
         appended: None,
-        here: None,
+        here: CoreItems::default(),
         remote: Vec::new(),
     };
     let is_here = |item: &AppendItem| shard.messenger.owner(item.key) == shard.core();
-    let own = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
-        (!items.is_empty()).then(|| ((0..items.len()).collect(), items))
+    // A small request for this core alone is the usual case, and needs no grouping.
+    let local = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
+        let indexes = (0..items.len()).collect();
+        CoreItems { indexes, items }
     } else {
         let mut by_owner = shard.messenger.by_owner(items).await;
-        let own = by_owner.remove(&shard.core());
-        for (core, (places, items)) in by_owner {
+        let local = by_owner.remove(&shard.core()).unwrap_or_default();
+        for (core, CoreItems { indexes, items }) in by_owner {
             remember_if_moving(&shard.image, &shard.refused, &items);
-            let asked = shard.messenger.send(core, Append(items)).await;
-            appending.remote.push((places, asked));
+            let answer = shard.messenger.send(core, Append(items)).await;
+            appending.remote.push(RemoteAppends { indexes, answer });
         }
-        own
+        local
     };
-    if let Some((places, items)) = own {
-        appending.here = Some((places, append_counted(shard, items, None).await));
+    if !local.items.is_empty() {
+        appending.here.indexes = local.indexes;
+        appending.here.items = append_and_count(shard, local.items, None).await;
         appending.appended = traced_now();
     }
     appending
 }
 
-/// Remembers batches for partitions that move between this node's cores. The old core may
-/// refuse one while the producer's next batch goes to the new core, and only this core sees
-/// both. If the old core appends it, the partition knows the producer and ignores the entry.
+/// Remembers batches as refused if their partitions move between this node's cores:
+///
+/// 1. This core sends the batch with sequence 0 to the old core, which may refuse it.
+/// 2. The move ends, and this core sends the batch with sequence 5 to the new core.
+/// 3. The new core has never heard of sequence 0. Only this core has seen both batches, so it names
+///    0 in [`AppendItem::awaited`].
+///
+/// If the old core appends sequence 0, the partition knows the producer and ignores the entry.
 fn remember_if_moving(image: &CoreImage, refused: &RefusedBatches, items: &[AppendItem]) {
     image.with(|image| {
         for item in items {
@@ -278,23 +281,23 @@ fn remember_if_moving(image: &CoreImage, refused: &RefusedBatches, items: &[Appe
     });
 }
 
-/// Appends to this core's lanes and counts the appended batches, without refusals and
-/// duplicates.
-async fn append_counted(
+/// Appends to this core's lanes, and updates the produce metrics. Refusals and duplicates do not
+/// count.
+async fn append_and_count(
     shard: &Rc<Shard>,
     items: Vec<AppendItem>,
     turn: Option<Place>,
 ) -> Vec<AppendState> {
-    let pending = append::append_here(shard, &items, turn).await;
-    let figures = &shard.metrics().produce;
-    for (item, pending) in items.iter().zip(&pending) {
-        if let AppendState::Committing { appended, .. } = pending
-            && appended.record_count > 0
+    let states = append::append_here(shard, &items, turn).await;
+    let metrics = &shard.metrics().produce;
+    for (item, state) in items.iter().zip(&states) {
+        if let AppendState::Committing { receipt, .. } = state
+            && receipt.record_count > 0
         {
-            figures.bytes.increment(item.records.len() as u64);
-            figures.records.increment(u64::from(appended.record_count));
-            figures.batches.increment(1);
+            metrics.bytes.increment(item.records.len() as u64);
+            metrics.records.increment(u64::from(receipt.record_count));
+            metrics.batches.increment(1);
         }
     }
-    pending
+    states
 }

@@ -1,7 +1,8 @@
-//! Appends the batches of a source to mirrored partitions, with their offsets and leader epochs.
+//! Appends the batches of a source cluster to mirrored partitions. The batches keep their offsets
+//! and leader epochs.
 //!
-//! Each batch is appended only if the log ends where the one before left it. So two writers need no
-//! queue: the slower one is refused.
+//! Each batch is appended only if the log still ends where the previous batch ended. So two writers
+//! need no queue: the slower one is refused.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -43,11 +44,12 @@ pub struct AppendMirrored(Vec<MirroredBatches>);
 pub struct MirroredBatches {
     /// The partition.
     pub key: PartitionKey,
-    /// Where its log must end. `None` only asks for its position.
+    /// Where the log must end before the append. `None` appends nothing, and only asks for the
+    /// [`MirrorPosition`].
     pub expected_end: Option<Offset>,
-    /// Where an empty log begins from now on, unless the first batch begins earlier.
+    /// The source's log start. An empty log moves there, or to the first batch if that is earlier.
     pub log_start: Option<Offset>,
-    /// The records before this offset are deleted, if the request waits.
+    /// The records before this offset are deleted, if there is a `deadline`.
     pub trim_before: Option<Offset>,
     /// Whole batches.
     pub records: Buf,
@@ -55,23 +57,29 @@ pub struct MirroredBatches {
     pub deadline: Option<Instant>,
 }
 
-/// Where the log of a mirrored partition stands.
+/// The offsets of a mirrored partition.
 #[derive(Debug, Clone, Copy)]
 pub struct MirrorPosition {
-    /// Its first offset.
+    /// The log start offset.
     pub log_start: Offset,
-    /// The offset after its last batch.
+    /// The log end offset.
     pub log_end: Offset,
-    /// The leader epoch of that batch.
+    /// The leader epoch of the last batch.
     pub last_epoch: Option<LeaderEpoch>,
-    /// Its high watermark.
+    /// The high watermark.
     pub high_watermark: Offset,
-    /// Its last stable offset.
+    /// The last stable offset.
     pub last_stable_offset: Offset,
 }
 
-/// The result for one partition, and its position if this node leads it.
-pub type MirrorOutcome = (Result<(), AppendRefusal>, Option<MirrorPosition>);
+/// The outcome for one partition.
+#[derive(Debug)]
+pub struct MirrorOutcome {
+    /// Whether all batches were appended.
+    pub result: Result<(), AppendRefusal>,
+    /// The partition's offsets afterwards, if this node leads it.
+    pub position: Option<MirrorPosition>,
+}
 
 impl AboutPartition for MirroredBatches {
     fn partition(&self) -> PartitionKey {
@@ -85,19 +93,14 @@ impl Ask for AppendMirrored {
 
     async fn run(self, shard: Rc<Shard>) -> Vec<MirrorOutcome> {
         let items = self.0;
+        let mirrors = &shard.writers.mirrors;
         let mut work = LongWork::default();
-        let mut needs = Preparations::default();
+        let mut preparations = Preparations::default();
         let mut checked = Vec::with_capacity(items.len());
         for item in &items {
-            checked.push(
-                shard
-                    .writers
-                    .mirrors
-                    .check(item, &mut needs, &mut work)
-                    .await,
-            );
+            checked.push(mirrors.check(item, &mut preparations, &mut work).await);
         }
-        for command in needs.commands() {
+        for command in preparations.into_commands() {
             // If this fails, the batches that needed it are refused below.
             let _ = shard.messenger.submit(command.into()).await;
         }
@@ -105,34 +108,38 @@ impl Ask for AppendMirrored {
         let mut goals = Vec::with_capacity(items.len());
         for (item, checked) in items.iter().zip(checked) {
             goals.push(match checked {
-                Ok(()) => shard.writers.mirrors.append_checked(item, &mut work).await,
+                Ok(()) => mirrors.append_checked(item, &mut work).await,
                 Err(refusal) => Err(refusal),
             });
         }
         let mut outcomes = Vec::with_capacity(items.len());
         for (item, goal) in items.iter().zip(goals) {
-            let result = match goal {
-                Ok(goal) if item.deadline.is_some() => shard.writers.mirrors.committed(goal).await,
+            let mut result = match goal {
+                Ok(goal) if item.deadline.is_some() => mirrors.await_commit(goal).await,
                 other => other.map(drop),
             };
-            let result = match result {
-                Ok(()) => trim(&shard, item).await,
-                refused => refused,
-            };
-            let led = shard.partitions.led(item.key);
-            outcomes.push(match led.map(|led| position(&led, item.key)) {
-                None => (result.and(Err(ErrorCode::NotLeaderOrFollower.into())), None),
-                position => (result, position),
-            });
+            if result.is_ok() {
+                result = follow_log_start(&shard, item).await;
+            }
+            let position = shard
+                .partitions
+                .led(item.key)
+                .map(|led| position_of(&led, item.key));
+            if result.is_ok() && position.is_none() {
+                result = Err(ErrorCode::NotLeaderOrFollower.into());
+            }
+            outcomes.push(MirrorOutcome { result, position });
             work.yield_if_needed().await;
         }
         outcomes
     }
 }
 
-/// Moves a mirror's log start to that of its source, if the request asks for that. `DeleteRecords`
-/// refuses a compacted topic, but the source may have had another policy when it lost its front.
-async fn trim(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRefusal> {
+/// Moves a mirror's log start to that of its source, if the request asks for that.
+///
+/// Unlike a client's `DeleteRecords`, this works on a compacted topic: the source may have had
+/// another `cleanup.policy` when it deleted those records.
+async fn follow_log_start(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRefusal> {
     let (Some(start), Some(deadline)) = (item.trim_before, item.deadline) else {
         return Ok(());
     };
@@ -151,12 +158,13 @@ async fn trim(shard: &Rc<Shard>, item: &MirroredBatches) -> Result<(), AppendRef
     Ok(())
 }
 
-/// What the controller must prepare before some batches are appended.
+/// What the controller must do before some batches are appended: raise the partitions' leader
+/// epochs to those of the batches, and reserve the source's producer ids.
 #[derive(Default)]
 struct Preparations(BTreeMap<TopicId, PrepareMirror>);
 
 impl Preparations {
-    fn of(&mut self, id: TopicId) -> &mut PrepareMirror {
+    fn for_topic(&mut self, id: TopicId) -> &mut PrepareMirror {
         self.0.entry(id).or_insert_with(|| PrepareMirror {
             id,
             epochs: Vec::new(),
@@ -164,7 +172,7 @@ impl Preparations {
         })
     }
 
-    fn commands(self) -> impl Iterator<Item = PrepareMirror> {
+    fn into_commands(self) -> impl Iterator<Item = PrepareMirror> {
         self.0.into_values().map(|mut command| {
             command.epochs.sort_unstable();
             command
@@ -172,7 +180,15 @@ impl Preparations {
     }
 }
 
-fn position(led: &HostedPartition, key: PartitionKey) -> MirrorPosition {
+/// The smallest range of producer ids that contains `range`, and the ids from `first` to `last`.
+fn widen(range: Option<(i64, i64)>, first: i64, last: i64) -> (i64, i64) {
+    match range {
+        Some((lowest, highest)) => (lowest.min(first), highest.max(last)),
+        None => (first, last),
+    }
+}
+
+fn position_of(led: &HostedPartition, key: PartitionKey) -> MirrorPosition {
     let log_end = led.partition.log_end();
     MirrorPosition {
         log_start: led.log_start(),
@@ -183,7 +199,8 @@ fn position(led: &HostedPartition, key: PartitionKey) -> MirrorPosition {
     }
 }
 
-/// Checks what the checksum covers, and what it does not. Records are not validated.
+/// Checks a batch's checksum, and the base offset and leader epoch, which the checksum does not
+/// cover. A marker must be readable. Other records are not validated.
 fn check_batch(batch: &BatchView<'_>, from: Offset) -> Result<(), RecordsError> {
     batch.verify()?;
     if !(from.0..OFFSET_MAX).contains(&batch.base_offset().0) {
@@ -195,12 +212,12 @@ fn check_batch(batch: &BatchView<'_>, from: Offset) -> Result<(), RecordsError> 
     EndTransactionMarker::of_batch(batch).map(drop)
 }
 
-fn invalid(after: Offset, why: &dyn std::fmt::Display) -> AppendRefusal {
+fn invalid_batch(after: Offset, why: &dyn std::fmt::Display) -> AppendRefusal {
     let message = format!("the batch for offset {after} is refused: {why}");
     AppendRefusal::new(ErrorCode::InvalidRecord, message)
 }
 
-/// The id of a batch's producer, unless the batch only resets the producers.
+/// The id of a batch's producer. `None` for the marker that resets all producers.
 fn producer_of(batch: &BatchView<'_>) -> Option<i64> {
     let is_reset = |id| id == RESET_PRODUCER && batch.attributes().is_control();
     let producer = batch.producer_id().filter(|id| !is_reset(*id));
@@ -241,8 +258,8 @@ impl MirrorWriter {
         }
     }
 
-    /// Whether this core leads a partition that is mirroring and ends at `end`. Without an end,
-    /// any partition will do that is not writable.
+    /// Checks that this core leads the partition, that its topic is mirroring, and that its log
+    /// ends at `end`. Without `end`, any topic passes that producers can't write to.
     fn admit(&self, key: PartitionKey, end: Option<Offset>) -> Result<(), AppendRefusal> {
         let led = self
             .partitions
@@ -262,11 +279,12 @@ impl MirrorWriter {
         Ok(())
     }
 
-    /// Checks all batches of a partition, and notes what they need of the controller.
+    /// Checks all batches for a partition, and adds what they need from the controller to
+    /// `preparations`.
     async fn check(
         &self,
         item: &MirroredBatches,
-        needs: &mut Preparations,
+        preparations: &mut Preparations,
         work: &mut LongWork,
     ) -> Result<(), AppendRefusal> {
         let key = item.key;
@@ -275,37 +293,39 @@ impl MirrorWriter {
         let Some(mut end) = item.expected_end else {
             return Ok(());
         };
-        let mut epoch = LeaderEpoch(0);
-        let mut producers = None::<(i64, i64)>;
-        let widened = |ids: Option<(i64, i64)>, (first, last): (i64, i64)| {
-            Some(ids.map_or((first, last), |ids| (ids.0.min(first), ids.1.max(last))))
-        };
+        let mut epoch_max = LeaderEpoch(0);
+        let mut producer_ids = None;
         for batch in Batches::new(&item.records) {
-            let batch = batch.map_err(|error| invalid(end, &error))?;
-            check_batch(&batch, end).map_err(|error| invalid(end, &error))?;
+            let batch = batch.map_err(|error| invalid_batch(end, &error))?;
+            check_batch(&batch, end).map_err(|error| invalid_batch(end, &error))?;
             end = batch.next_offset();
-            epoch = epoch.max(batch.partition_leader_epoch());
+            epoch_max = epoch_max.max(batch.partition_leader_epoch());
             if let Some(id) = producer_of(&batch) {
-                producers = widened(producers, (id, id));
+                producer_ids = Some(widen(producer_ids, id, id));
             }
             work.yield_if_needed().await;
         }
-        let current = self.partitions.get(key).map(|one| one.role().epoch());
-        if current.is_some_and(|current| current < epoch) {
-            needs.of(key.topic).epochs.push((key.index, epoch.0));
+        let current_epoch = self.partitions.get(key).map(|hosted| hosted.role().epoch());
+        if current_epoch.is_some_and(|current| current < epoch_max) {
+            let command = preparations.for_topic(key.topic);
+            command.epochs.push((key.index, epoch_max.0));
         }
-        if let Some(ids) = producers.filter(|ids| !self.allows_producers(key, *ids)) {
-            let command = needs.of(key.topic);
-            command.producers = widened(command.producers, ids);
+        if let Some((first, last)) = producer_ids
+            && !self.allows_producers(key, first, last)
+        {
+            let command = preparations.for_topic(key.topic);
+            command.producers = Some(widen(command.producers, first, last));
         }
         Ok(())
     }
 
-    fn allows_producers(&self, key: PartitionKey, ids: (i64, i64)) -> bool {
+    /// Whether the mirror's batches may have the producer ids from `first` to `last`.
+    fn allows_producers(&self, key: PartitionKey, first: i64, last: i64) -> bool {
         self.image
-            .with(|image| SkippedProducerIds::allows(image, key.topic, ids.0..=ids.1))
+            .with(|image| SkippedProducerIds::allows(image, key.topic, first..=last))
     }
 
+    /// Appends batches that have passed [`MirrorWriter::check`]. Returns the goal of their commit.
     async fn append_checked(
         &self,
         item: &MirroredBatches,
@@ -315,8 +335,8 @@ impl MirrorWriter {
         if let Some(expected) = item.expected_end {
             let mut end = self.start_empty_log(item, expected).await?;
             for batch in Batches::new(&item.records).flatten() {
-                while let Some(full) = self.try_append(key, end, &batch)? {
-                    self.space.wait_for_room(&full).await?;
+                while let Some(full_lane) = self.try_append(key, end, &batch)? {
+                    self.space.wait_for_room(&full_lane).await?;
                 }
                 end = batch.next_offset();
                 work.yield_if_needed().await;
@@ -340,12 +360,16 @@ impl MirrorWriter {
         item: &MirroredBatches,
         end: Offset,
     ) -> Result<Offset, AppendRefusal> {
-        let first = Batches::new(&item.records).flatten().next();
-        let first = first.map_or(Offset(OFFSET_MAX - 1), |batch| batch.base_offset());
-        let start = item.log_start.map_or(end, |start| start.min(first));
+        let first_batch = Batches::new(&item.records).flatten().next();
+        let start_max = first_batch.map_or(Offset(OFFSET_MAX - 1), |batch| batch.base_offset());
+        let start = item.log_start.map_or(end, |start| start.min(start_max));
         self.admit(item.key, Some(end))?;
-        let log_start = self.partitions.get(item.key).map(|one| one.log_start());
-        if start <= end || log_start != Some(end) {
+        let log_start = self
+            .partitions
+            .get(item.key)
+            .map(|hosted| hosted.log_start());
+        let is_empty = log_start == Some(end);
+        if start <= end || !is_empty {
             return Ok(end);
         }
         self.cuts.restart_led_log(item.key, start).await?;
@@ -369,7 +393,7 @@ impl MirrorWriter {
         let led = self.partitions.led_mut(key);
         let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let is_prepared = batch.partition_leader_epoch() <= led.partition.leader_epoch()
-            && producer_of(batch).is_none_or(|id| self.allows_producers(key, (id, id)));
+            && producer_of(batch).is_none_or(|id| self.allows_producers(key, id, id));
         if !is_prepared {
             let message = "the controller has not answered; send the batches again".to_owned();
             return Err(AppendRefusal::new(ErrorCode::RequestTimedOut, message));
@@ -383,7 +407,7 @@ impl MirrorWriter {
         match led.lane().append_replica(key, batch) {
             Ok(ends) => assert_eq!(ends.end, batch.next_offset(), "the lane of {key}"),
             Err(AppendError::Full) => return Ok(Some(Rc::clone(led.lane()))),
-            Err(back @ AppendError::EpochGoesBack { .. }) => return Err(invalid(end, &back)),
+            Err(back @ AppendError::EpochGoesBack { .. }) => return Err(invalid_batch(end, &back)),
             Err(other) => {
                 let code = error::of_append(&other);
                 return Err(AppendRefusal::new(code, other.to_string()));
@@ -403,11 +427,11 @@ impl MirrorWriter {
         Ok(None)
     }
 
-    async fn committed(&self, goal: Goal) -> Result<(), AppendRefusal> {
+    async fn await_commit(&self, goal: Goal) -> Result<(), AppendRefusal> {
         if planted::on("mirror-acknowledges-early") {
             return Ok(());
         }
-        self.appender.reached(goal).await
+        self.appender.await_goal(goal).await
     }
 }
 
@@ -417,6 +441,11 @@ pub async fn append_mirrored(
     items: Vec<MirroredBatches>,
 ) -> Vec<MirrorOutcome> {
     let by_owner = messenger.by_owner(items).await;
-    let ended = || (Err(CORE_ENDED.into()), None);
-    messenger.ask_owners(by_owner, AppendMirrored, ended).await
+    let stopped = || MirrorOutcome {
+        result: Err(CORE_ENDED.into()),
+        position: None,
+    };
+    messenger
+        .ask_owners(by_owner, AppendMirrored, stopped)
+        .await
 }

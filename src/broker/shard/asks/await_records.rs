@@ -10,7 +10,7 @@ use streambus_shards::sync::{any, either};
 use streambus_shards::{Traffic, spawn};
 use streambus_storage::PartitionKey;
 
-use super::owners::{AboutPartition, let_others_run};
+use super::owners::{AboutPartition, CoreItems, let_others_run};
 use super::{Ask, ReadFrom};
 use crate::Messenger;
 use crate::waiters::{End, FetchWait};
@@ -21,48 +21,55 @@ use crate::{LongWork, Shard};
 pub struct AwaitRecords {
     items: Vec<AwaitItem>,
     /// The number of bytes that the partitions must gain in total.
-    missing: usize,
+    missing_bytes: usize,
 }
 
 impl Ask for AwaitRecords {
-    /// Returned when there is enough, or when something else has changed. The caller reads again.
+    /// Returned when enough bytes have arrived, or a partition has changed in another way, such as
+    /// its leader. The caller reads again.
     type Answer = ();
 
     const TRAFFIC: Traffic = Traffic::Wait;
 
     async fn run(self, shard: Rc<Shard>) {
-        let fetch = FetchWait::new(self.missing);
+        let fetch = FetchWait::new(self.missing_bytes);
+        // Dropping these ends the waits.
         let mut entries = Vec::with_capacity(self.items.len());
         let mut work = LongWork::default();
         let mut downloads = Vec::new();
-        for (place, item) in self.items.iter().enumerate() {
-            let_others_run(&mut work, place).await;
-            let Some(led) = shard.partitions.readable(item.key, item.replica) else {
+        for (index, item) in self.items.iter().enumerate() {
+            let_others_run(&mut work, index).await;
+            let Some(hosted) = shard.partitions.readable(item.key, item.replica) else {
                 return;
             };
             let end = End::seen_by(item.isolation);
-            if let Some((from, id)) = item.download {
-                let reader = led.reader(item.key);
+            if let Some((from, reader_id)) = item.download {
+                let reader = hosted.reader(item.key);
                 let fetch = Rc::clone(&fetch);
                 downloads.push(spawn(async move {
-                    reader.downloaded(from, id).await;
-                    fetch.found(usize::MAX);
+                    reader.downloaded(from, reader_id).await;
+                    // A finished download wakes the fetch, however many bytes it still misses.
+                    fetch.count_bytes(usize::MAX);
                 }));
                 continue;
             }
-            let now = led.end(end);
+            let end_offset = hosted.end(end);
             let mut bytes_max = item.bytes_max;
-            if now > item.seen {
-                // The end has moved since the caller read it. If the new batches are no longer in
-                // memory, they count as a few bytes.
-                let bytes = led.lane().bytes_between(item.key, item.seen, now);
+            if end_offset > item.seen {
+                // The end has moved since the caller read it. New batches that are no longer in
+                // memory are not counted, so count at least one byte.
+                let bytes = hosted.lane().bytes_between(item.key, item.seen, end_offset);
                 let bytes = bytes.max(1).min(bytes_max);
-                if fetch.found(bytes) {
+                if fetch.count_bytes(bytes) {
                     return;
                 }
                 bytes_max -= bytes;
             }
-            entries.push(led.waiters().add_fetch(&fetch, end, now, bytes_max));
+            entries.push(
+                hosted
+                    .waiters()
+                    .add_fetch(&fetch, end, end_offset, bytes_max),
+            );
         }
         fetch.woken().await;
     }
@@ -73,7 +80,7 @@ impl Ask for AwaitRecords {
 pub struct AwaitItem {
     /// The partition.
     pub key: PartitionKey,
-    /// The end that the asker saw: the high watermark, or the last stable offset.
+    /// The end that the fetch has seen: the high watermark, or the last stable offset.
     pub seen: Offset,
     /// Whether `seen` is the high watermark or the last stable offset.
     pub isolation: Isolation,
@@ -81,7 +88,7 @@ pub struct AwaitItem {
     pub bytes_max: usize,
     /// Which replica serves the client.
     pub replica: ReadFrom,
-    /// The offset whose download the fetch waits for, instead of new records.
+    /// If set, the fetch waits for this offset to arrive from tiered storage, not for new records.
     pub download: Option<(Offset, ReaderId)>,
 }
 
@@ -91,21 +98,25 @@ impl AboutPartition for AwaitItem {
     }
 }
 
-/// Waits until the partitions have gained `missing` bytes in total, on any core. May return
-/// early. Dropping this ends the wait on all cores.
-pub async fn await_records(messenger: &Messenger, items: Vec<AwaitItem>, missing: usize) {
+/// Waits until the partitions have gained `missing_bytes` in total, on any core. May return early.
+/// Dropping the future ends the wait on all cores.
+pub async fn await_records(messenger: &Messenger, items: Vec<AwaitItem>, missing_bytes: usize) {
     let mut by_owner = messenger.by_owner(items).await;
-    // No core knows how much the others have. If `missing` bytes arrive in total, at least one
-    // core gets its share. A fetch that is woken too early reads and waits again.
-    let missing = missing.div_ceil(by_owner.len().max(1));
-    let own = by_owner.remove(&messenger.core());
+    // No core knows how much the others have, so each waits for an equal share. If 900 bytes arrive
+    // on three cores, at least one gets 300. A fetch that is woken too early reads and waits again.
+    let missing_bytes = missing_bytes.div_ceil(by_owner.len().max(1));
+    let make_ask = |items| AwaitRecords {
+        items,
+        missing_bytes,
+    };
+    let local = by_owner.remove(&messenger.core());
     let mut asked = Vec::new();
-    for (core, (_, items)) in by_owner {
-        asked.push(messenger.send(core, AwaitRecords { items, missing }).await);
+    for (core, CoreItems { items, .. }) in by_owner {
+        asked.push(messenger.send(core, make_ask(items)).await);
     }
     let here = async {
-        match own {
-            Some((_, items)) => drop(messenger.run_here(AwaitRecords { items, missing }).await),
+        match local {
+            Some(local) => drop(messenger.run_here(make_ask(local.items)).await),
             None => pending().await,
         }
     };

@@ -11,13 +11,13 @@ use streambus_shards::{Instant, now, sleep, spawn, timeout};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
-use crate::Shard;
 use crate::error;
+use crate::{Messenger, Shard};
 
 /// The offset that means the high watermark.
 const HIGH_WATERMARK: i64 = -1;
-/// How often a deletion looks whether its records are synced.
-const SYNC_LOOK_EVERY: Duration = Duration::from_millis(1);
+/// How often a deletion checks whether the records to delete are synced.
+const SYNC_POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// A log start to move.
 #[derive(Debug, Clone, Copy)]
@@ -47,8 +47,9 @@ impl Question for DeleteRecords {
     }
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
-        let start = self.delete_here(shard).await?;
-        let is_everywhere = || match shard.partitions.led_mut(self.key) {
+        let start = self.delete_from_leader(shard).await?;
+        // `None` keeps waiting.
+        let followers_outcome = || match shard.partitions.led_mut(self.key) {
             Some(mut led) => match led.delete_from_replicas(self.key, start) {
                 true => Some(Ok(start)),
                 false if led.has_enough_replicas() => None,
@@ -56,25 +57,28 @@ impl Question for DeleteRecords {
             },
             None => Some(Err(ErrorCode::NotLeaderOrFollower)),
         };
-        let everywhere = async {
-            shard.lifecycle.watch_cluster(is_everywhere).await?;
-            self.delete_from_former_replicas(shard, start).await?;
+        let delete_elsewhere = async {
+            shard.lifecycle.watch_cluster(followers_outcome).await?;
+            self.delete_from_former_replicas(&shard.messenger, start)
+                .await?;
             Ok(start)
         };
-        let deleted = timeout(self.deadline.since(now()), everywhere).await;
+        let deleted = timeout(self.deadline.since(now()), delete_elsewhere).await;
         deleted.unwrap_or(Err(ErrorCode::RequestTimedOut))
     }
 }
 
 impl DeleteRecords {
+    /// Stores the new log start in the metadata, if the partition has former replicas that need it.
     async fn delete_from_former_replicas(
         self,
-        shard: &Shard,
+        messenger: &Messenger,
         start: Offset,
     ) -> Result<(), ErrorCode> {
-        let due = shard.image(|image| TrimFormerReplicas::due(image, self.key, start));
+        let image = &messenger.image;
+        let due = image.with(|image| TrimFormerReplicas::due(image, self.key, start));
         let Some(trim) = due else { return Ok(()) };
-        match shard.messenger.submit(trim.into()).await {
+        match messenger.submit(trim.into()).await {
             Ok(_) => Ok(()),
             Err(refusal) if refusal.code == ErrorCode::NotLeaderOrFollower => Err(refusal.code),
             Err(_) => Err(ErrorCode::RequestTimedOut),
@@ -82,7 +86,7 @@ impl DeleteRecords {
     }
 
     /// Moves the log start of the leader, and returns it.
-    async fn delete_here(self, shard: &Rc<Shard>) -> Result<Offset, ErrorCode> {
+    async fn delete_from_leader(self, shard: &Shard) -> Result<Offset, ErrorCode> {
         let DeleteRecords { key, before, .. } = self;
         let (lane, to, leader_epoch) = {
             let led = shard
@@ -105,12 +109,13 @@ impl DeleteRecords {
             }
             (Rc::clone(led.lane()), to, led.partition.leader_epoch())
         };
-        // A log starts within its synced records. With `write.caching`, later ones are committed.
+        // The log start must not pass the synced records. With `write.caching`, the high watermark
+        // may be ahead of them, so wait for the sync.
         while lane.ends(key).is_some_and(|ends| ends.durable_end < to) {
             if now() >= self.deadline {
                 return Err(ErrorCode::RequestTimedOut);
             }
-            sleep(SYNC_LOOK_EVERY).await;
+            sleep(SYNC_POLL_INTERVAL).await;
             if !shard
                 .partitions
                 .get(key)
@@ -123,19 +128,19 @@ impl DeleteRecords {
             .tiers
             .trim(key, leader_epoch, to, self.deadline)
             .await?;
-        let shard = Rc::clone(shard);
+        let partitions = Rc::clone(&shard.partitions);
         // This runs to its end even if the client disconnects, because the lane and the partition
         // must agree on the log start.
-        let reassignment = spawn(async move {
+        let deletion = spawn(async move {
             let moved = lane.set_log_start(key, to).await;
             moved.map_err(|failed| error::of_storage(&failed))?;
-            let led = shard.partitions.get_mut(key);
+            let led = partitions.get_mut(key);
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
             let advanced = led.partition.advance_log_start(to);
             advanced.map_err(|_| ErrorCode::OffsetOutOfRange)?;
             led.tell_positions(key);
             Ok(led.log_start().max(to))
         });
-        reassignment.lasting().await
+        deletion.lasting().await
     }
 }

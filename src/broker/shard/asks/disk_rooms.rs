@@ -7,7 +7,7 @@ use super::Ask;
 use crate::Messenger;
 use crate::Shard;
 
-/// Asks for that.
+/// Asks for the space of the disk of each of a core's lanes.
 #[derive(Debug, Clone, Copy)]
 pub struct DiskRooms;
 
@@ -18,14 +18,14 @@ pub struct DiskRoom {
     pub free_bytes: u64,
     /// Bytes that must stay free.
     pub min_free_bytes: u64,
-    /// Bytes that its lanes need besides their records: for further logs, and for a merge.
+    /// Bytes that the disk's lanes need besides their records: for further log files and a merge.
     pub working_bytes: u64,
-    /// Bytes that rewrites would free.
+    /// Bytes of deleted records, which rewriting their tables would free.
     pub dead_bytes: u64,
 }
 
 impl Ask for DiskRooms {
-    /// For each lane, the position of its disk, and what the lane knows of it.
+    /// For each lane: the position of its disk, and the space as the lane sees it.
     type Answer = Vec<(usize, DiskRoom)>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<(usize, DiskRoom)> {
@@ -37,14 +37,11 @@ impl Ask for DiskRooms {
 /// The space of each working disk of this node that has lanes.
 pub async fn disk_rooms(messenger: &Messenger) -> BTreeMap<usize, DiskRoom> {
     let mut disks: BTreeMap<usize, DiskRoom> = BTreeMap::new();
+    let answers = messenger.ask_all(&DiskRooms).await;
     // A core that has stopped has no lanes.
-    let lanes = messenger
-        .ask_all(&DiskRooms)
-        .await
-        .into_iter()
-        .flatten()
-        .flatten();
-    for (disk, room) in lanes {
+    let of_cores = answers.into_iter().filter_map(Result::ok);
+    for (disk, room) in of_cores.flatten() {
+        // Each lane reports the free space of the whole disk, but only its own needs.
         let all = disks.entry(disk).or_default();
         let dead_bytes = all.dead_bytes + room.dead_bytes;
         let working_bytes = all.working_bytes + room.working_bytes;

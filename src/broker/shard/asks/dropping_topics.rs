@@ -9,7 +9,7 @@ use streambus_shards::Traffic;
 use super::Ask;
 use crate::Shard;
 
-/// Asks for these topics.
+/// Asks for the deleted topics whose data a core has not removed yet.
 #[derive(Debug, Clone, Copy)]
 pub struct DroppingTopics;
 
@@ -20,9 +20,13 @@ impl Ask for DroppingTopics {
     const TRAFFIC: Traffic = Traffic::Control;
 
     async fn run(self, shard: Rc<Shard>) -> (MetadataIndex, Vec<TopicId>) {
-        // A failed disk may come back with any topic that is deleted meanwhile.
-        let seen = shard.image(|image| image.index());
-        let seen = shard.space.failed().is_empty().then_some(seen);
-        (seen.unwrap_or_default(), shard.lanes.dropping_topics())
+        // A failed disk may come back with any topic that is deleted meanwhile. So the core then
+        // answers as if it had absorbed no delta, and no deleted topic is forgotten.
+        let absorbed = if shard.space.failed().is_empty() {
+            shard.image(|image| image.index())
+        } else {
+            MetadataIndex::default()
+        };
+        (absorbed, shard.lanes.dropping_topics())
     }
 }

@@ -13,7 +13,8 @@ use streambus_storage::PartitionKey;
 use super::owners::{AboutPartition, Question};
 use crate::Shard;
 
-/// The other partitions of the request wait too. The download goes on, and clients ask again.
+/// How long to wait for old leader epochs from tiered storage. The wait is short, because the other
+/// partitions of the request wait too. After it the download goes on, and the client asks again.
 const STORE_WAIT_MAX: Duration = Duration::from_secs(1);
 
 /// A partition and a leader epoch.
@@ -48,6 +49,7 @@ impl Question for FindEpochEnd {
             .led_in_epoch(self.key, self.current_leader_epoch)?
             .tier
             .clone();
+        // The epoch may be so old that only tiered storage knows it.
         if let Some(tier) = tier.filter(|_| asked.0 >= 0) {
             let poll = || match shard.partitions.led(self.key) {
                 Some(led) => led.poll_epochs(self.key, asked).map_ok(drop),

@@ -8,7 +8,7 @@ use streambus_proto::partition::PartitionKey;
 use super::Ask;
 use crate::Shard;
 
-/// Asks for those of partitions with an open poll.
+/// Asks for the former replicas of all partitions whose logs the controller is polling.
 #[derive(Debug, Clone, Copy)]
 pub struct FindFormerReplicas;
 
@@ -28,10 +28,8 @@ impl Ask for FindFormerReplicas {
 
     async fn run(self, shard: Rc<Shard>) -> Vec<FoundReplica> {
         let polled: Vec<PartitionKey> = shard.image(|image| LogPoll::open(image).collect());
-        let found = polled.into_iter().flat_map(|key| {
-            let reaches = shard.hosting.former().reaches(key).into_iter();
-            reaches.map(move |(reach, lane)| FoundReplica { key, reach, lane })
-        });
+        let former = shard.hosting.former();
+        let found = polled.into_iter().flat_map(|key| former.electable(key));
         found.collect()
     }
 }

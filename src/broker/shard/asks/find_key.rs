@@ -43,7 +43,8 @@ impl Question for FindKey {
                 .map_err(|_| ErrorCode::OffsetNotAvailable)?;
             (led.reader(self.partition), until)
         };
-        // Each round skips one more transaction and looks further back, so the log bounds the loop.
+        // If the newest record is in an aborted transaction, the next round skips that transaction
+        // and searches before the record. So the length of the log bounds the loop.
         let mut aborted = Vec::new();
         let mut work = LongWork::default();
         loop {
@@ -56,8 +57,9 @@ impl Question for FindKey {
             let at = hit.offset;
             let next = hit.offset.next();
             aborted = reader.aborted(&shard.partitions, at, next).await?;
-            aborted.retain(|one| one.concerns(at, next));
-            if aborted.iter().all(|one| one.producer_id != producer) {
+            aborted.retain(|transaction| transaction.concerns(at, next));
+            let is_aborted = aborted.iter().any(|it| it.producer_id == producer);
+            if !is_aborted {
                 return Ok(Some(hit));
             }
             until = at;

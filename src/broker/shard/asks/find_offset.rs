@@ -3,14 +3,19 @@
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_metadata::tables::TierHead;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::partition::Isolation;
-use streambus_shards::now;
+use streambus_shards::{Instant, now};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, Question};
 use crate::Shard;
+use crate::hosted::Partitions;
+use crate::image::CoreImage;
+use crate::lease::NodeLease;
+use crate::reader::PartitionReader;
 
 /// `ListOffsets`: the high watermark, or the last stable offset for `read_committed`.
 pub const LATEST: i64 = -1;
@@ -31,13 +36,13 @@ pub struct FindOffset {
     /// The partition.
     pub key: PartitionKey,
     /// A time in milliseconds, or one of the special values (-1 latest, -2 earliest, -3 largest
-    /// timestamp, -4 earliest local, -5 latest tiered).
+    /// timestamp, -4 earliest local, -5 latest tiered, -6 earliest pending upload).
     pub timestamp: i64,
     /// Whether uncommitted transactions are visible to the client.
     pub isolation: Isolation,
     /// The leader epoch that the client knows, or -1.
     pub current_leader_epoch: i32,
-    /// How long a search may wait for the store. `None` for the setting.
+    /// How long a search may wait for tiered storage. `None` for the node's setting.
     pub wait: Option<Duration>,
 }
 
@@ -50,6 +55,60 @@ pub struct FoundOffset {
     pub timestamp: i64,
     /// The leader epoch of the record.
     pub leader_epoch: i32,
+}
+
+/// The offsets of a partition at the moment of a question.
+struct LogBounds {
+    reader: PartitionReader,
+    log_start: Offset,
+    /// The first offset on the local disk.
+    local_start: Offset,
+    /// The high watermark, or the last stable offset for `read_committed`.
+    until: Offset,
+    leader_epoch: LeaderEpoch,
+    /// Which records are in tiered storage, if the topic is tiered.
+    head: Option<TierHead>,
+}
+
+impl FindOffset {
+    /// Reads the partition's offsets. Fails if another leader may have moved the one that is asked
+    /// for.
+    fn bounds(&self, partitions: &Partitions, lease: &NodeLease) -> Result<LogBounds, ErrorCode> {
+        let led = partitions.led_in_epoch(self.key, self.current_leader_epoch)?;
+        // The log start does not depend on what is committed, but another leader may move it.
+        let is_known = match self.timestamp {
+            EARLIEST | EARLIEST_LOCAL => lease.knows_the_start(&led),
+            _ => lease.knows_the_end(&led),
+        };
+        let log_start = led.log_start();
+        let local_start = led.partition.log_start();
+        // The disk may still have records that tiered storage has deleted. A search by time must
+        // not find those.
+        if !is_known || (local_start < log_start && self.may_wait_for_tier()) {
+            return Err(ErrorCode::OffsetNotAvailable);
+        }
+        let until = led
+            .partition
+            .readable_until(local_start, self.isolation)
+            .map_err(|_| ErrorCode::OffsetNotAvailable)?;
+        Ok(LogBounds {
+            reader: led.reader(self.key),
+            log_start,
+            local_start: local_start.max(log_start),
+            until: until.max(log_start),
+            leader_epoch: led.partition.leader_epoch(),
+            head: led.tier.as_ref().map(|tier| tier.head()),
+        })
+    }
+
+    /// When a search that begins now stops waiting for tiered storage.
+    fn search_deadline(&self, image: &CoreImage) -> Instant {
+        let default_wait = || {
+            let wait_ms = image.with(|image| image.settings().tiering.search_timeout_ms);
+            Duration::from_millis(wait_ms.unsigned_abs().min(u32::MAX.into()))
+        };
+        now() + self.wait.unwrap_or_else(default_wait)
+    }
 }
 
 impl AboutPartition for FindOffset {
@@ -66,63 +125,38 @@ impl Question for FindOffset {
     }
 
     async fn answer(self, shard: &Rc<Shard>) -> Result<FoundOffset, ErrorCode> {
-        let (reader, (log_start, local_start), until, epoch, head) = {
-            let led = shard
-                .partitions
-                .led_in_epoch(self.key, self.current_leader_epoch)?;
-            // The log start does not depend on what is committed, but another leader may move it.
-            let is_known = match self.timestamp {
-                EARLIEST | EARLIEST_LOCAL => shard.lease.knows_the_start(&led),
-                _ => shard.lease.knows_the_end(&led),
-            };
-            let log_start = led.log_start();
-            let local_start = led.partition.log_start();
-            // The disk may still have records that the head has deleted.
-            if !is_known || (local_start < log_start && self.may_wait_for_tier()) {
-                return Err(ErrorCode::OffsetNotAvailable);
-            }
-            let until = led
-                .partition
-                .readable_until(local_start, self.isolation)
-                .map_err(|_| ErrorCode::OffsetNotAvailable)?;
-            (
-                led.reader(self.key),
-                (log_start, local_start.max(log_start)),
-                until.max(log_start),
-                led.partition.leader_epoch(),
-                led.tier.as_ref().map(|tier| tier.head()),
-            )
-        };
+        let LogBounds {
+            reader,
+            log_start,
+            local_start,
+            until,
+            leader_epoch,
+            head,
+        } = self.bounds(&shard.partitions, &shard.lease)?;
         let at = |offset: Offset| FoundOffset {
             offset: offset.0,
             timestamp: -1,
-            leader_epoch: epoch.0,
+            leader_epoch: leader_epoch.0,
         };
         let none = FoundOffset {
             offset: -1,
             timestamp: -1,
             leader_epoch: -1,
         };
-        let setting =
-            || shard.image(|image| image.settings().tiering.search_timeout_ms.unsigned_abs());
-        let deadline = || {
-            now()
-                + self
-                    .wait
-                    .unwrap_or_else(|| Duration::from_millis(setting().min(u32::MAX.into())))
-        };
+        let deadline = || self.search_deadline(&shard.image);
         let hit = match self.timestamp {
             LATEST => return Ok(at(until)),
             EARLIEST => return Ok(at(log_start)),
             EARLIEST_LOCAL => return Ok(at(local_start)),
             EARLIEST_PENDING_UPLOAD => return Ok(head.map_or(none, |it| at(it.end.max(log_start)))),
             LATEST_TIERED => {
-                return Ok(head
-                    .filter(|it| !it.is_empty())
-                    .map_or(none, |it| FoundOffset {
-                        leader_epoch: it.last_epoch.unwrap_or(epoch).0,
-                        ..at(Offset(it.end.0 - 1))
-                    }));
+                let Some(head) = head.filter(|head| !head.is_empty()) else {
+                    return Ok(none);
+                };
+                return Ok(FoundOffset {
+                    leader_epoch: head.last_epoch.unwrap_or(leader_epoch).0,
+                    ..at(Offset(head.end.0 - 1))
+                });
             }
             // Records that are not committed yet do not count.
             MAX_TIMESTAMP => reader.find_latest_time(until, deadline()).await?,

@@ -1,44 +1,47 @@
-//! Tells a core which disks have failed, and asks how the others do.
+//! Tells a core which disks have failed, and asks how long commits take on the others.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_shards::Traffic;
+use streambus_telemetry::CoreMetrics;
 
 use super::Ask;
-use crate::{Shard, disk_failures};
+use crate::lanes::Lanes;
+use crate::{Shard, Space, disk_failures};
 
-/// The core no longer uses these disks when it answers.
+/// Takes disks offline on a core, and returns its [`DiskTimes`].
 #[derive(Debug, Clone)]
 pub struct LookAtDisks {
-    /// Positions among the node's directories.
+    /// The disks that the core no longer uses once it answers, by their positions among the node's
+    /// data directories.
     pub stop: Vec<usize>,
 }
 
-/// What a core knows of the disks, by their positions.
+/// What a core knows of the disks, by their positions among the node's data directories.
 #[derive(Debug, Default)]
 pub struct DiskTimes {
-    /// How long a commit takes on the slowest lane. On a full disk it takes forever.
+    /// For each disk, how long a commit takes on its slowest lane. `Duration::MAX` if it is full.
     pub commits: BTreeMap<usize, Duration>,
     /// The disks that have failed.
     pub failed: Vec<usize>,
 }
 
 impl DiskTimes {
-    pub(super) fn of(shard: &Shard) -> DiskTimes {
+    pub(super) fn of(lanes: &Lanes, space: &Space, metrics: &CoreMetrics) -> DiskTimes {
         let mut times = DiskTimes {
             commits: BTreeMap::new(),
-            failed: shard.space.failed(),
+            failed: space.failed(),
         };
-        for (_, lane) in shard.lanes.working() {
-            let is_full = shard.space.refusal(lane, shard.metrics()).is_some();
+        for (_, lane) in lanes.working() {
+            let is_full = space.refusal(lane, metrics).is_some();
             let time = if is_full {
                 Duration::MAX
             } else {
                 lane.commit_time()
             };
-            times.note(shard.space.position_of(lane), time);
+            times.keep_slowest(space.position_of(lane), time);
         }
         times
     }
@@ -48,7 +51,7 @@ impl DiskTimes {
         let mut all = DiskTimes::default();
         for core in cores {
             for (disk, time) in core.commits {
-                all.note(disk, time);
+                all.keep_slowest(disk, time);
             }
             all.failed.extend(core.failed);
         }
@@ -57,7 +60,7 @@ impl DiskTimes {
         all
     }
 
-    fn note(&mut self, disk: usize, time: Duration) {
+    fn keep_slowest(&mut self, disk: usize, time: Duration) {
         let slowest = self.commits.entry(disk).or_default();
         *slowest = time.max(*slowest);
     }
@@ -71,6 +74,6 @@ impl Ask for LookAtDisks {
         for disk in self.stop {
             disk_failures::take_offline(&shard, disk);
         }
-        Box::new(DiskTimes::of(&shard))
+        Box::new(DiskTimes::of(&shard.lanes, &shard.space, shard.metrics()))
     }
 }

@@ -11,7 +11,9 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::partition::PartitionKey;
 use streambus_shards::{CoreId, CoreStopped, Mesh, Reply, Traffic, spawn};
 
-use super::owners::{AboutPartition, ByOwner, CORE_ENDED, Question, let_others_run};
+use super::owners::{
+    AboutPartition, ByOwner, CORE_ENDED, CoreItems, Question, let_others_run, place_results,
+};
 use super::{AnyAnswer, AnyAsk, Ask, MeshAsk};
 use crate::hosted::Partitions;
 use crate::image::CoreImage;
@@ -59,7 +61,8 @@ impl Messenger {
         self.mesh.full()
     }
 
-    /// Runs an ask as the mesh would. Behind that pointer, no other crate compiles its work again.
+    /// Runs an ask on this core. It goes through the same boxed future as an ask from the mesh, so
+    /// that the crates of callers do not compile the ask's work again.
     pub(super) async fn run_here<A: MeshAsk>(&self, ask: A) -> Result<A::Answer, CoreStopped> {
         let shard = self.shard.upgrade().ok_or(CoreStopped(self.core()))?;
         Ok(A::unwrap(ask.wrap().run(shard).await))
@@ -99,8 +102,8 @@ impl Messenger {
         }
         let here = self.run_here(ask.clone()).await;
         let mut answers = Vec::with_capacity(self.cores());
-        for one in others {
-            answers.push(one.await);
+        for answer in others {
+            answers.push(answer.await);
         }
         answers.insert(usize::from(own.0), here);
         answers
@@ -135,7 +138,8 @@ impl Messenger {
         (0..cores).map(CoreId)
     }
 
-    /// The core that owns a partition. If nobody does, this core, which then returns the error.
+    /// The core of this node that hosts a partition. If none does, returns this core, where the
+    /// request then fails with the proper error.
     pub fn owner(&self, key: PartitionKey) -> CoreId {
         if self.partitions.led(key).is_some() {
             return self.core();
@@ -148,51 +152,49 @@ impl Messenger {
         })
     }
 
-    /// Groups the parts of an ask by owning core.
-    pub(crate) async fn by_owner<T: AboutPartition>(&self, parts: Vec<T>) -> ByOwner<T> {
+    /// Groups the items of a request by the core that owns their partitions.
+    pub(crate) async fn by_owner<T: AboutPartition>(&self, items: Vec<T>) -> ByOwner<T> {
         let mut by_owner = ByOwner::new();
         let mut work = LongWork::default();
-        for (place, part) in parts.into_iter().enumerate() {
-            let_others_run(&mut work, place).await;
-            let (places, own) = by_owner.entry(self.owner(part.partition())).or_default();
-            places.push(place);
-            own.push(part);
+        for (index, item) in items.into_iter().enumerate() {
+            let_others_run(&mut work, index).await;
+            let of_core = by_owner.entry(self.owner(item.partition())).or_default();
+            of_core.indexes.push(index);
+            of_core.items.push(item);
         }
         by_owner
     }
 
-    /// Asks all cores that own partitions at once. Returns the results in the order of the parts.
-    /// `ended` gives the result for parts of a core that has stopped.
+    /// Sends each core an ask with its items, all at once. Returns the results in the order of the
+    /// request. `stopped_outcome` gives the result for each item of a core that has stopped.
     pub(crate) async fn ask_owners<T, A, O>(
         &self,
         by_owner: ByOwner<T>,
-        ask: impl Fn(Vec<T>) -> A,
-        ended: impl Fn() -> O,
+        make_ask: impl Fn(Vec<T>) -> A,
+        stopped_outcome: impl Fn() -> O,
     ) -> Vec<O>
     where
         A: MeshAsk + Ask<Answer = Vec<O>>,
     {
-        let count = by_owner.values().map(|(places, _)| places.len()).sum();
-        let mut outcomes: Vec<O> = (0..count).map(|_| ended()).collect();
-        let mut put = |places: Vec<usize>, found: Vec<O>| {
-            for (place, outcome) in places.into_iter().zip(found) {
-                outcomes[place] = outcome;
-            }
-        };
-        let mut own = None;
-        let mut others = Vec::new();
-        for (core, (places, parts)) in by_owner {
+        let count = by_owner.values().map(|of_core| of_core.items.len()).sum();
+        let mut outcomes: Vec<O> = (0..count).map(|_| stopped_outcome()).collect();
+        let mut local = None;
+        let mut remote = Vec::new();
+        for (core, CoreItems { indexes, items }) in by_owner {
             if core == self.core() {
-                own = Some((places, ask(parts)));
+                local = Some((indexes, make_ask(items)));
             } else {
-                others.push((places, self.send(core, ask(parts)).await));
+                remote.push((indexes, self.send(core, make_ask(items)).await));
             }
         }
-        if let Some((places, ask)) = own {
-            put(places, self.run_here(ask).await.unwrap_or_default());
+        // This core works last, so that the others work meanwhile.
+        if let Some((indexes, ask)) = local {
+            let results = self.run_here(ask).await.unwrap_or_default();
+            place_results(&mut outcomes, &indexes, results);
         }
-        for (places, asked) in others {
-            put(places, asked.await.unwrap_or_default());
+        for (indexes, answer) in remote {
+            let results = answer.await.unwrap_or_default();
+            place_results(&mut outcomes, &indexes, results);
         }
         outcomes
     }
@@ -211,8 +213,8 @@ impl Messenger {
             .await
     }
 
-    /// Asks a core of another node, or this core if there is none. `None` as for
-    /// [`Messenger::ask_core`].
+    /// Asks a core of another node, or this core if `core` is `None`. Returns `None` in the same
+    /// cases as [`Messenger::ask_core`].
     pub async fn ask_at<A: RemoteAsk>(
         &self,
         core: Option<RemoteCore>,
@@ -224,8 +226,8 @@ impl Messenger {
         }
     }
 
-    /// Sends a request about partitions to a core of another node, or to this core if there is
-    /// none. The result is empty if that core did not answer.
+    /// Sends a request about partitions to a core of another node, or to this core if `core` is
+    /// `None`. The result is empty if that core did not answer.
     pub(crate) async fn request_at(
         &self,
         core: Option<RemoteCore>,

@@ -100,7 +100,8 @@ pub trait Ask: Send + 'static {
     /// The result.
     type Answer: Send + 'static;
 
-    /// The kind of traffic, which decides whose tickets the ask uses.
+    /// The kind of traffic. Each kind has its own limit of asks in flight, its tickets, so that
+    /// asks that wait long can't block the others.
     const TRAFFIC: Traffic = Traffic::Work;
 
     /// Does the work on the core that was asked. Asks from one core start in order: what this does

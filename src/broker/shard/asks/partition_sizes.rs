@@ -21,11 +21,11 @@ pub struct PartitionSize {
     pub size_bytes: u64,
     /// The position of its data directory among the node's.
     pub directory: usize,
-    /// The end of its log.
+    /// The log end offset.
     pub end: Offset,
-    /// Whether it is the copy of a move.
+    /// Whether this log is the copy that a move to another core or disk is filling.
     pub is_copy: bool,
-    /// What producers write to it. Only a leader knows.
+    /// The rate at which producers write to the partition. 0 unless this core leads it.
     pub bytes_per_second: u64,
 }
 

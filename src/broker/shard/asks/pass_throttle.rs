@@ -1,4 +1,4 @@
-//! Passes bytes through the node's throttle. One core keeps it, so any core can use the whole rate.
+//! The node's replication throttle. One core keeps it for all, so any core can use the whole rate.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -16,15 +16,21 @@ use crate::{LongWork, Shard};
 
 /// The core that keeps the throttle.
 pub const THROTTLE_CORE: CoreId = CoreId(0);
-/// How often the nodes are counted that share the rate of a follower.
+/// How often the leaders that share a follower's rate are counted.
 const COUNT_EVERY: Duration = Duration::from_secs(1);
 
-/// What the throttle's core knows.
+/// The state of the throttle. Only that of [`THROTTLE_CORE`] is used.
 pub(crate) struct NodeThrottle {
     throttle: RefCell<Throttle<NodeId>>,
-    /// For each follower: how many nodes lead its throttled replicas, and when they were counted.
-    senders: RefCell<BTreeMap<NodeId, (u64, Instant)>>,
+    /// For each follower: how many nodes lead its throttled replicas.
+    senders: RefCell<BTreeMap<NodeId, SenderCount>>,
     image: Rc<CoreImage>,
+}
+
+#[derive(Clone, Copy)]
+struct SenderCount {
+    count: u64,
+    counted_at: Instant,
 }
 
 /// Bytes that wait to be sent to a throttled replica.
@@ -45,7 +51,7 @@ impl Ask for Box<PassThrottle> {
     async fn run(self, shard: Rc<Shard>) -> Result<(), Duration> {
         let mut rates = self.rates;
         if let Some(rate) = &mut rates.to_follower {
-            // Leaders push, so a follower can't keep its own rate. Each leader keeps a share of it.
+            // Leaders push, so a follower can't enforce its own rate. Each leader takes a share.
             *rate /= shard.cluster.throttle.senders_to(self.follower).await;
         }
         let mut throttle = shard.cluster.throttle.throttle.borrow_mut();
@@ -62,17 +68,16 @@ impl NodeThrottle {
         }
     }
 
-    /// The number of nodes that send to throttled replicas of a follower, with this one.
+    /// The number of nodes that send to throttled replicas of a follower, including this node.
     async fn senders_to(&self, follower: NodeId) -> u64 {
-        let senders = &self.senders;
-        let known = senders.borrow().get(&follower).copied();
-        if let Some((count, _)) = known.filter(|(_, at)| at.elapsed() < COUNT_EVERY) {
-            return count;
+        let known = self.senders.borrow().get(&follower).copied();
+        if let Some(recent) = known.filter(|known| known.counted_at.elapsed() < COUNT_EVERY) {
+            return recent.count;
         }
-        // Other asks use the old count meanwhile.
-        let old = known.map_or(1, |(count, _)| count);
-        senders.borrow_mut().insert(follower, (old, now()));
+        // Counting yields. Renew the old count, so that other asks use it instead of counting too.
+        self.store_sender_count(follower, known.map_or(1, |known| known.count));
         let mut leaders = BTreeSet::from([self.image.with(NodeView::node)]);
+        // The image may change at each yield, so continue after the name of the last topic.
         let mut after = Rc::<str>::from("");
         let mut work = LongWork::default();
         while let Some(topic) = self
@@ -86,8 +91,14 @@ impl NodeThrottle {
             work.yield_if_needed().await;
         }
         let count = leaders.len() as u64;
-        senders.borrow_mut().insert(follower, (count, now()));
+        self.store_sender_count(follower, count);
         count
+    }
+
+    fn store_sender_count(&self, follower: NodeId, count: u64) {
+        let counted_at = now();
+        let mut senders = self.senders.borrow_mut();
+        senders.insert(follower, SenderCount { count, counted_at });
     }
 }
 

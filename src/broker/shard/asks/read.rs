@@ -17,7 +17,7 @@ use super::Ask;
 use super::owners::{AboutPartition, CORE_ENDED};
 use crate::Messenger;
 use crate::error;
-use crate::hosted::{Partitions, in_epoch};
+use crate::hosted::{HostedPartition, Partitions, check_leader_epoch};
 use crate::lease::NodeLease;
 use crate::parts::BaseParts;
 use crate::reader::{BatchRead, PartitionReader, TierRead};
@@ -50,7 +50,7 @@ impl Ask for Read {
 pub struct ReadItem {
     /// The partition.
     pub key: PartitionKey,
-    /// First offset wanted.
+    /// The fetch offset: the first offset that the client wants.
     pub from: i64,
     /// The size limit for this partition. If `whole_first` is set, the first batch may exceed it.
     pub bytes_max: usize,
@@ -63,18 +63,19 @@ pub struct ReadItem {
     pub current_leader_epoch: i32,
     /// Which replica serves the client.
     pub replica: ReadFrom,
-    /// Whose share of the downloads it uses.
+    /// Whose share of the downloads from tiered storage this read uses.
     pub reader: ReaderId,
 }
 
-/// Which replica of a partition serves a consumer. One that names its rack reads there (KIP-392).
+/// Which replica of a partition serves a consumer. A consumer that names its rack may fetch from a
+/// follower in that rack (KIP-392).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ReadFrom {
     /// The leader.
     Leader,
     /// The replica on this node: it is in the consumer's rack, or a tool compares the replicas.
     Here,
-    /// This follower. The leader only names it.
+    /// This follower. The leader returns no records, and names it as the preferred read replica.
     Follower(Replica),
 }
 
@@ -88,7 +89,7 @@ pub enum ReadEnd {
     PartitionLimit,
     /// The next batch would exceed the limit of the whole response.
     AnswerLimit,
-    /// The next batch is in the store. Without an error, its download has begun.
+    /// The next batch is in tiered storage. Its download has begun, unless there is an error.
     Download,
 }
 
@@ -111,7 +112,7 @@ pub struct ReadOutcome {
     pub next_offset: i64,
     /// For `read_committed`: the aborted transactions that may have records in this result.
     pub aborted: Vec<AbortedTransaction>,
-    /// The follower that the client should read from instead.
+    /// Kafka's preferred read replica: the follower that the client should fetch from instead.
     pub closer: Option<Replica>,
 }
 
@@ -131,7 +132,8 @@ impl ReadOutcome {
         }
     }
 
-    fn of_download(self, error: ErrorCode) -> ReadOutcome {
+    /// Ends the read at a batch in tiered storage. `error` is `None` if its download has begun.
+    fn end_at_download(self, error: ErrorCode) -> ReadOutcome {
         ReadOutcome {
             error,
             end: ReadEnd::Download,
@@ -139,7 +141,7 @@ impl ReadOutcome {
         }
     }
 
-    /// Whether its records are on their way from the store.
+    /// Whether the records are being downloaded from tiered storage.
     pub fn is_downloading(&self) -> bool {
         self.end == ReadEnd::Download && self.error == ErrorCode::None
     }
@@ -156,6 +158,13 @@ impl AboutPartition for ReadItem {
     }
 }
 
+/// The records of one partition that a client may see.
+struct VisibleRecords {
+    reader: PartitionReader,
+    /// The high watermark, or the last stable offset for `read_committed`.
+    until: Offset,
+}
+
 /// Decides what a fetch may see of this core's partitions, and reads it.
 pub struct Fetcher {
     partitions: Rc<Partitions>,
@@ -170,39 +179,40 @@ impl Fetcher {
         }
     }
 
+    /// Reads partitions of this core in order, until about `bytes_max` bytes are found.
     async fn read(&self, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
         let mut outcomes = Vec::with_capacity(items.len());
-        let mut left = bytes_max;
+        let mut bytes_left = bytes_max;
         let mut work = LongWork::default();
         let mut found_any = false;
-        let mut is_full = false;
-        for (turn, item) in items.into_iter().enumerate() {
+        let mut response_is_full = false;
+        for (index, item) in items.into_iter().enumerate() {
             // Reads from memory never wait, so yield here.
-            if turn % READS_PER_STEP == READS_PER_STEP - 1 {
+            if index % READS_PER_STEP == READS_PER_STEP - 1 {
                 work.yield_now().await;
             }
             // Only the very first batch of a response may exceed its limit (KIP-74).
-            let own_max = item.bytes_max;
+            let partition_bytes_max = item.bytes_max;
             let item = ReadItem {
-                bytes_max: own_max.min(left),
+                bytes_max: partition_bytes_max.min(bytes_left),
                 whole_first: item.whole_first && !found_any,
                 ..item
             };
-            let mut outcome = self.read_one(&item, is_full).await;
-            if outcome.end == ReadEnd::PartitionLimit && left < own_max {
+            let mut outcome = self.read_partition(&item, response_is_full).await;
+            if outcome.end == ReadEnd::PartitionLimit && bytes_left < partition_bytes_max {
                 outcome.end = ReadEnd::AnswerLimit;
             }
             let bytes = outcome.bytes();
             found_any |= bytes > 0;
-            is_full |= found_any && outcome.end == ReadEnd::AnswerLimit;
-            left = left.saturating_sub(bytes);
+            response_is_full |= found_any && outcome.end == ReadEnd::AnswerLimit;
+            bytes_left = bytes_left.saturating_sub(bytes);
             outcomes.push(outcome);
         }
         outcomes
     }
 
-    /// About `bytes_max` bytes of this core's replica of a partition, committed or not. `None` if
-    /// they can't be read.
+    /// Reads about `bytes_max` bytes of this core's replica of a partition, committed or not.
+    /// `None` if the read fails.
     pub async fn stored_batches(
         &self,
         key: PartitionKey,
@@ -213,11 +223,11 @@ impl Fetcher {
         Some(reader.durable(from, bytes_max).await?.bufs)
     }
 
-    /// The result of a read without its records. Also where they are and where they end, if the
-    /// client may see any.
-    fn bounds(&self, item: &ReadItem) -> (ReadOutcome, Option<(PartitionReader, Offset)>) {
+    /// Checks a fetch against the partition's state, without reading. Returns the outcome so far,
+    /// with the offsets or the error, and the records that the client may see, if there are any.
+    fn plan_read(&self, item: &ReadItem) -> (ReadOutcome, Option<VisibleRecords>) {
         let hosted = self.partitions.readable(item.key, item.replica);
-        let hosted = match in_epoch(hosted, item.current_leader_epoch) {
+        let hosted = match check_leader_epoch(hosted, item.current_leader_epoch) {
             Ok(hosted) => hosted,
             Err(code) => return (ReadOutcome::failed(code), None),
         };
@@ -229,44 +239,57 @@ impl Fetcher {
             log_start: hosted.log_start().0,
             ..ReadOutcome::failed(ErrorCode::None)
         };
-        // The client must not believe that it has read everything, or too much.
-        let is_at_end = from >= hosted.end(End::seen_by(item.isolation));
-        let is_ahead = !hosted.is_led() && from > partition.high_watermark();
-        // Nor may it reset its position because of a log start that may be outdated.
-        let is_before =
-            from < hosted.log_start() && self.lease.certainty_of(&hosted) != Certainty::Sure;
-        // The answer would name an older high watermark. The ISR confirms the true one within a
-        // round trip. Without enough replicas that may take days, so stored records are served.
-        let is_confirming = hosted.may_lag_behind_consumers() && hosted.has_enough_replicas();
-        if is_ahead
-            || is_before
-            || is_confirming
-            || (is_at_end && !self.lease.knows_the_end(&hosted))
-        {
+        if self.may_mislead(&hosted, from, item.isolation) {
             outcome.error = ErrorCode::OffsetNotAvailable;
             return (outcome, None);
         }
-        let until = partition.readable_until(from.max(partition.log_start()), item.isolation);
-        match (
-            until.ok().filter(|_| from >= hosted.log_start()),
-            item.replica,
-        ) {
-            (None, _) => outcome.error = ErrorCode::OffsetOutOfRange,
-            (Some(_), ReadFrom::Follower(replica)) => outcome.closer = Some(replica),
-            (Some(until), _) if from < until => {
-                return (outcome, Some((hosted.reader(item.key), until)));
+        // With tiered storage, the log may start before the partition's local records.
+        let local_from = from.max(partition.log_start());
+        let until = match partition.readable_until(local_from, item.isolation) {
+            Ok(until) if from >= hosted.log_start() => until,
+            _ => {
+                outcome.error = ErrorCode::OffsetOutOfRange;
+                return (outcome, None);
             }
-            (Some(_), _) => {}
+        };
+        if let ReadFrom::Follower(replica) = item.replica {
+            outcome.closer = Some(replica);
+            return (outcome, None);
         }
-        (outcome, None)
+        let visible = (from < until).then(|| VisibleRecords {
+            reader: hosted.reader(item.key),
+            until,
+        });
+        (outcome, visible)
+    }
+
+    /// Whether this replica's offsets may be outdated in a way that misleads a fetch at `from`. The
+    /// client then gets `OFFSET_NOT_AVAILABLE`, and fetches again.
+    fn may_mislead(&self, hosted: &HostedPartition, from: Offset, isolation: Isolation) -> bool {
+        let is_at_end = from >= hosted.end(End::seen_by(isolation));
+        // A follower learns the high watermark late, so the offset may be valid at the leader.
+        let is_ahead_of_follower = !hosted.is_led() && from > hosted.partition.high_watermark();
+        // The client must not reset its position because of a log start that may be outdated.
+        let is_before_unsure_start =
+            from < hosted.log_start() && self.lease.certainty_of(hosted) != Certainty::Sure;
+        // A new leader would name an older high watermark than its predecessor did (KIP-207). The
+        // ISR confirms the true one within a round trip. Without enough replicas that may take
+        // days, so the stored records are served then.
+        let is_confirming = hosted.may_lag_behind_consumers() && hosted.has_enough_replicas();
+        is_ahead_of_follower
+            || is_before_unsure_start
+            || is_confirming
+            // The client must not believe that it has read everything, or too much.
+            || (is_at_end && !self.lease.knows_the_end(hosted))
     }
 
     /// Reads one partition up to the last record that the client may see.
     ///
-    /// The last bytes of a response that `is_full` are not worth a read from the disk.
-    async fn read_one(&self, item: &ReadItem, is_full: bool) -> ReadOutcome {
-        let (mut outcome, records) = self.bounds(item);
-        let Some((reader, until)) = records else {
+    /// With `response_is_full`, only batches in memory are returned. The few bytes that still fit
+    /// are not worth a read from the disk.
+    async fn read_partition(&self, item: &ReadItem, response_is_full: bool) -> ReadOutcome {
+        let (mut outcome, visible) = self.plan_read(item);
+        let Some(VisibleRecords { reader, until }) = visible else {
             return outcome;
         };
         if item.bytes_max == 0 && !item.whole_first {
@@ -282,21 +305,22 @@ impl Fetcher {
             bytes_max: item.bytes_max,
             whole_first: item.whole_first,
         };
-        let (read, listed) = match reader.tiered(from, ask, until) {
+        // Batches from tiered storage come with their aborted transactions.
+        let (read, tiered_aborted) = match reader.tiered(from, ask, until) {
             TierRead::Local(local) => {
                 from = local;
                 let read = match reader.batches(from, item.bytes_max, until) {
                     BatchRead::Done(read) => read,
-                    BatchRead::Slow(_) if is_full => Ok(Batches::default()),
+                    BatchRead::Slow(_) if response_is_full => Ok(Batches::default()),
                     BatchRead::Slow(slow) => slow.finish(item.whole_first).await,
                 };
-                if reader.has_better(from, &read) {
-                    return outcome.of_download(ErrorCode::None);
+                if reader.falls_back_to_tier(from, &read) {
+                    return outcome.end_at_download(ErrorCode::None);
                 }
                 (read, None)
             }
-            TierRead::Downloading => return outcome.of_download(ErrorCode::None),
-            TierRead::Done(Err(code)) => return outcome.of_download(code),
+            TierRead::Downloading => return outcome.end_at_download(ErrorCode::None),
+            TierRead::Done(Err(code)) => return outcome.end_at_download(code),
             TierRead::Done(Ok(found)) => (Ok(found.batches), Some(found.aborted)),
         };
         match read {
@@ -306,8 +330,8 @@ impl Fetcher {
                 }
                 outcome.next_offset = batches.next_offset.0;
                 if item.isolation == Isolation::ReadCommitted {
-                    let aborted = match listed {
-                        Some(listed) => Ok(listed),
+                    let aborted = match tiered_aborted {
+                        Some(aborted) => Ok(aborted),
                         None => {
                             reader
                                 .aborted(&self.partitions, from, batches.next_offset)
@@ -321,8 +345,9 @@ impl Fetcher {
                         Err(code) => return ReadOutcome::failed(code),
                     }
                 }
-                outcome.records = joined(batches.bufs);
+                outcome.records = join_adjacent(batches.bufs);
             }
+            // No batch fits the limit.
             Ok(_) => outcome.end = ReadEnd::PartitionLimit,
             Err(failed) => {
                 tracing::warn!(partition = %item.key, offset = item.from, error = %failed, "a read failed");
@@ -349,12 +374,12 @@ pub async fn read(
     let by_owner = messenger.by_owner(items).await;
     // The cores read at the same time, so each gets an equal share of the limit.
     let bytes_each = bytes_max / by_owner.len();
-    let ask = |items| Read {
+    let make_ask = |items| Read {
         items,
         bytes_max: bytes_each,
     };
-    let ended = || ReadOutcome::failed(CORE_ENDED);
-    let mut outcomes = messenger.ask_owners(by_owner, ask, ended).await;
+    let stopped = || ReadOutcome::failed(CORE_ENDED);
+    let mut outcomes = messenger.ask_owners(by_owner, make_ask, stopped).await;
     limit_answer(&mut outcomes, bytes_max);
     outcomes
 }
@@ -363,23 +388,23 @@ pub async fn read(
 /// above its share. Only the first of these, in the order of the request, may exceed the limit
 /// (KIP-74). The others are left for the next fetch.
 fn limit_answer(outcomes: &mut [ReadOutcome], bytes_max: usize) {
-    let mut left = bytes_max;
+    let mut bytes_left = bytes_max;
     let mut found_any = false;
     for outcome in outcomes {
         let bytes = outcome.bytes();
-        if found_any && bytes > left {
+        if found_any && bytes > bytes_left {
             outcome.records = Vec::new();
             outcome.next_offset = -1;
             outcome.end = ReadEnd::AnswerLimit;
             continue;
         }
         found_any |= bytes > 0;
-        left = left.saturating_sub(bytes);
+        bytes_left = bytes_left.saturating_sub(bytes);
     }
 }
 
 /// Joins slices that are adjacent in memory, so that the kernel has fewer to process.
-fn joined(slices: Vec<Buf>) -> Vec<Buf> {
+fn join_adjacent(slices: Vec<Buf>) -> Vec<Buf> {
     let mut out: Vec<Buf> = Vec::with_capacity(slices.len());
     for slice in slices {
         match out.last_mut() {

@@ -13,7 +13,7 @@ use crate::Shard;
 use crate::reader::BatchRead;
 use crate::replicas::Positions;
 
-/// The bytes of one answer. Both cores serve their clients between two answers.
+/// The most bytes of batches in one answer. Both cores serve their clients between two answers.
 const BYTES_MAX: usize = 1 << 20;
 
 /// Asks for the batches that follow the end of a copy.
@@ -32,13 +32,15 @@ pub struct MovedBatches {
     pub from: Offset,
     /// Whole batches, in order.
     pub batches: Vec<Buf>,
-    /// Where the replica's log stands.
+    /// The replica's log start and high watermark.
     pub positions: Positions,
-    /// The producers at the log start, if the copy must begin there and the store has the rest.
+    /// The encoded producer state at the local log start. Set if the copy must begin there, and the
+    /// earlier records are only in tiered storage.
     pub producers: Option<Vec<u8>>,
-    /// Its durable end.
+    /// The replica's durable end.
     pub end: Offset,
-    /// The handover in which `end` is the end for good.
+    /// Set if `end` is final, because the replica is being handed over and takes no more records.
+    /// It is the metadata index at which that handover began.
     pub is_final_in: Option<MetadataIndex>,
 }
 
@@ -47,7 +49,7 @@ pub struct MovedBatches {
 pub enum MoveObstacle {
     /// The copy has records that the replica no longer has.
     Differs,
-    /// The replica is being cut, repaired or checked, or its core has not begun to serve.
+    /// The replica is being truncated, repaired or checked, or its core has not begun to serve.
     NotReady,
     /// The reason why the replica can't be read, or the copy can't be written.
     Failed(String),
@@ -73,23 +75,25 @@ fn failed(reason: impl std::fmt::Display) -> MoveObstacle {
     MoveObstacle::Failed(reason.to_string())
 }
 
-/// The answer without its batches, and how to read them if there are any.
+/// Checks that the copy continues the replica's log. Returns the answer without its batches, and
+/// the read that brings them, if there are any.
 fn plan_move(
     shard: &Shard,
-    &ReadForMove { key, tail }: &ReadForMove,
+    ask: &ReadForMove,
 ) -> Result<(Box<MovedBatches>, Option<BatchRead>), MoveObstacle> {
+    let ReadForMove { key, tail } = *ask;
     let moving = shard.image(|image| image.core_move(key, image.node()));
     let hosted = shard.partitions.get_mut(key);
     let hosted = hosted.filter(|hosted| !hosted.is_being_cut() && shard.moves.has_begun());
     let (Some((_, record)), Some(mut hosted)) = (moving, hosted) else {
         return Err(MoveObstacle::NotReady);
     };
-    // A comparison of the logs would not show that the copy has the holes.
+    // The copy would inherit the replica's holes, and no comparison of logs would show them.
     let facts = hosted.log(&shard.image, key);
     if hosted.life.has_defect(&facts) {
         return Err(MoveObstacle::NotReady);
     }
-    // The new core would lead without the check that a restored disk needs.
+    // The disk may have been restored from a backup. The new core would lead without checking that.
     if !hosted.is_proven() && shard.image.settled_replicas(key) > 1 {
         return Err(MoveObstacle::NotReady);
     }
@@ -110,7 +114,7 @@ fn plan_move(
         positions: Positions {
             log_start,
             high_watermark: log.high_watermark(),
-            // So the copy keeps its tombstones.
+            // The copy then removes no tombstones.
             all_are_in_sync: false,
             held_by_all: None,
         },

@@ -16,7 +16,7 @@ pub struct ServePeer(Box<CoreConnection>);
 impl Ask for ServePeer {
     type Answer = ();
 
-    /// Appends may hold all tickets for work until this connection has replicated them.
+    /// Not `Work`: appends may hold all its tickets until this very connection has replicated them.
     const TRAFFIC: Traffic = Traffic::Control;
 
     async fn run(self, shard: Rc<Shard>) {
@@ -27,13 +27,13 @@ impl Ask for ServePeer {
     }
 }
 
-/// Passes a connection to its core. Closes it if this node has no such core: the caller has old
-/// metadata, and calls again.
+/// Passes a connection to the core that the other node has named. Closes the connection if this
+/// node has no such core: the other node has old metadata, and will connect again.
 pub async fn pass_connection(messenger: &Messenger, connection: Box<CoreConnection>) {
     let called = connection.called();
     let is_here = called.node == messenger.image.with(streambus_metadata::NodeView::node);
     if is_here && usize::from(called.core) < messenger.cores() {
-        // A core that has stopped closes it too.
+        // If the core has stopped, the connection is dropped, and so closed.
         let _ = messenger
             .ask(CoreId(called.core), ServePeer(connection))
             .await;

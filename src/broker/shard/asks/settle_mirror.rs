@@ -1,7 +1,11 @@
-//! Completes the switch or the cut of a mirrored topic, in the partitions that a core leads.
+//! Completes a step of a mirrored topic, in the partitions that a core leads. There are two steps:
+//!
+//! * A **switch** makes the topic writable. The leader aborts the transactions that the source left
+//!   open, and reports the fork: the offset at which the topic's own records begin.
+//! * A **cut** truncates the logs of all replicas at an offset.
 //!
 //! The metadata say which step a partition is at, and the topic takes no batches meanwhile. So
-//! any leader can do the whole step again after a crash. The controller records its end.
+//! any leader can repeat the whole step after a crash. The controller records that it is complete.
 
 use std::rc::Rc;
 
@@ -11,10 +15,11 @@ use streambus_metadata::tables::mirror_steps::{FORK_ABORTS_MAX, Fork, SettledPar
 use streambus_metadata::tables::{MirrorStep, MirrorTopic};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
+use streambus_proto::ids::{LeaderEpoch, ProducerEpoch, TopicId};
 use streambus_proto::mirror::{MirrorState, RESET_PRODUCER};
 use streambus_proto::records::{BatchView, ControlKind, EndTransactionMarker};
 use streambus_rules::partition::producers::TransactionEnd;
+use streambus_rules::transactions::ProducerIdAndEpoch;
 use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{AppendError, PartitionKey};
 
@@ -22,6 +27,7 @@ use super::{AppendRefusal, Ask};
 use crate::Space;
 use crate::error;
 use crate::hosted::Partitions;
+use crate::image::CoreImage;
 use crate::replicas::LeaderSide;
 use crate::{LongWork, Shard};
 
@@ -35,7 +41,7 @@ pub struct SettleLeaders {
 }
 
 impl Ask for SettleLeaders {
-    /// The first reason why a partition is not settled. The others may be.
+    /// The first reason why a partition is not settled. Other partitions may be settled anyway.
     type Answer = Option<Box<AppendRefusal>>;
 
     async fn run(self, shard: Rc<Shard>) -> Self::Answer {
@@ -59,15 +65,8 @@ impl Ask for SettleLeaders {
         for ((key, step), begun) in steps.iter().zip(begun) {
             let ended = match begun {
                 Ok(epoch) => {
-                    end_step(
-                        &shard.partitions,
-                        &shard.replicas.leader,
-                        *key,
-                        step,
-                        epoch,
-                        deadline,
-                    )
-                    .await
+                    let leader = &shard.replicas.leader;
+                    end_step(&shard.partitions, leader, *key, step, epoch, deadline).await
                 }
                 Err(refusal) => Err(refusal),
             };
@@ -91,7 +90,11 @@ impl Ask for SettleLeaders {
 }
 
 /// The leader epoch of a partition that this core leads, and that is still at this step.
-fn epoch_at(shard: &Shard, key: PartitionKey, step: &MirrorStep) -> Result<LeaderEpoch, ErrorCode> {
+fn epoch_at_step(
+    shard: &Shard,
+    key: PartitionKey,
+    step: &MirrorStep,
+) -> Result<LeaderEpoch, ErrorCode> {
     // The metadata of a node that starts may be old, and the log newer than the step.
     let is_current = !shard.replicas.checks.is_starting()
         && shard.image(|image| MirrorStep::of(image, key) == Some(step));
@@ -101,78 +104,96 @@ fn epoch_at(shard: &Shard, key: PartitionKey, step: &MirrorStep) -> Result<Leade
     epoch.ok_or(ErrorCode::NotLeaderOrFollower)
 }
 
-/// Changes the leader's log. Returns the epoch in which it did.
+/// Changes the leader's log: truncates it for a cut, or appends the abort markers of a switch.
+/// Returns the leader epoch of that change.
 async fn begin_step(
-    shard: &Rc<Shard>,
+    shard: &Shard,
     key: PartitionKey,
     step: &MirrorStep,
 ) -> Result<LeaderEpoch, AppendRefusal> {
-    let epoch = epoch_at(shard, key, step)?;
+    let epoch = epoch_at_step(shard, key, step)?;
     if let MirrorStep::Cutting(offset) = step {
         let offset = shard.tiers.cut(key, epoch, *offset).await?;
-        epoch_at(shard, key, &MirrorStep::Cutting(offset))?;
+        epoch_at_step(shard, key, &MirrorStep::Cutting(offset))?;
         shard.replicas.cuts.cut_led_log(key, offset).await?;
         return Ok(epoch);
     }
     shard.replicas.cuts.rewind_led_log(key).await?;
-    let mut open = shard.partitions.get(key).map_or(Vec::new(), |led| {
-        let views = led.partition.producers().views().into_iter();
-        let open = views.filter(|view| view.transaction_start.is_some());
-        open.map(|view| (view.producer_id, view.producer_epoch))
-            .collect()
-    });
-    if planted::on("switch-leaves-transactions-open") {
-        open.clear();
-    }
-    let mut resets = shard.image(|image| {
-        let topic = image.table::<MirrorTopic>().get(&key.topic);
-        topic.is_some_and(|topic| topic.shares_producer_ids)
-    });
-    // The source may have records that this log lacks, so a claim from there must end.
-    resets |= shard
-        .partitions
-        .get(key)
-        .is_some_and(|it| it.conditions.is_on());
-    if planted::on("switch-keeps-producers") {
-        resets = false;
-    }
-    let reset = resets.then_some((RESET_PRODUCER, ProducerEpoch(0)));
     let mut work = LongWork::default();
-    for producer in open.into_iter().chain(reset) {
-        abort_mirrored(&shard.partitions, &shard.space, key, epoch, producer).await?;
+    for producer in producers_to_abort(&shard.partitions, &shard.image, key) {
+        append_abort_marker(&shard.partitions, &shard.space, key, epoch, producer).await?;
         work.yield_if_needed().await;
     }
     Ok(epoch)
 }
 
+/// The producers whose abort markers a switch appends: those with an open transaction. Last comes
+/// [`RESET_PRODUCER`] if the partition must forget all producers of the source.
+fn producers_to_abort(
+    partitions: &Partitions,
+    image: &CoreImage,
+    key: PartitionKey,
+) -> Vec<ProducerIdAndEpoch> {
+    let mut producers = partitions.get(key).map_or(Vec::new(), |led| {
+        let views = led.partition.producers().views().into_iter();
+        let open = views.filter(|view| view.transaction_start.is_some());
+        let open = open.map(|view| ProducerIdAndEpoch {
+            id: view.producer_id,
+            epoch: view.producer_epoch,
+        });
+        open.collect()
+    });
+    if planted::on("switch-leaves-transactions-open") {
+        producers.clear();
+    }
+    let mut needs_reset = image.with(|image| {
+        let topic = image.table::<MirrorTopic>().get(&key.topic);
+        topic.is_some_and(|topic| topic.shares_producer_ids)
+    });
+    // The source may have records that this log lacks. So a producer that made conditional appends
+    // there must lose its claim to the next offsets.
+    needs_reset |= partitions.get(key).is_some_and(|it| it.conditions.is_on());
+    if planted::on("switch-keeps-producers") {
+        needs_reset = false;
+    }
+    if needs_reset {
+        producers.push(ProducerIdAndEpoch {
+            id: RESET_PRODUCER,
+            epoch: ProducerEpoch(0),
+        });
+    }
+    producers
+}
+
 /// Appends an abort marker, unless another request has done so.
-async fn abort_mirrored(
+async fn append_abort_marker(
     partitions: &Partitions,
     space: &Space,
     key: PartitionKey,
     epoch: LeaderEpoch,
-    (producer_id, producer_epoch): (ProducerId, ProducerEpoch),
+    producer: ProducerIdAndEpoch,
 ) -> Result<(), AppendRefusal> {
+    let marker = EndTransactionMarker {
+        kind: ControlKind::Abort,
+        coordinator_epoch: 0,
+        decision: None,
+    };
     let end = TransactionEnd {
-        producer_id,
-        producer_epoch,
-        marker: EndTransactionMarker {
-            kind: ControlKind::Abort,
-            coordinator_epoch: 0,
-            decision: None,
-        },
+        producer_id: producer.id,
+        producer_epoch: producer.epoch,
+        marker,
         timestamp_ms: wall_ms(),
     };
-    let batch = { end.marker }.to_batch(producer_id, producer_epoch, end.timestamp_ms);
+    let batch = marker.to_batch(producer.id, producer.epoch, end.timestamp_ms);
     let batch = BatchView::whole(&batch).expect("it was built here");
     loop {
-        let full = {
+        let full_lane = {
             let led = partitions.led_mut(key).filter(|led| {
                 led.role().epoch() == epoch && led.mirror.state == MirrorState::Switching
             });
             let mut led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
-            let is_open = led.partition.producers().has_transaction(producer_id);
-            let resets = producer_id == RESET_PRODUCER && led.mirror.reset_in != Some(epoch);
+            let is_open = led.partition.producers().has_transaction(producer.id);
+            let resets = producer.id == RESET_PRODUCER && led.mirror.reset_in != Some(epoch);
             if !is_open && !resets {
                 return Ok(());
             }
@@ -193,11 +214,12 @@ async fn abort_mirrored(
                 }
             }
         };
-        space.wait_for_room(&full).await?;
+        space.wait_for_room(&full_lane).await?;
     }
 }
 
-/// Waits until the other replicas have the leader's log, and no more.
+/// Waits until the other replicas have exactly the leader's log. Returns the report for the
+/// controller.
 async fn end_step(
     partitions: &Partitions,
     leader: &LeaderSide,
@@ -207,14 +229,14 @@ async fn end_step(
     deadline: Instant,
 ) -> Result<SettledPartition, AppendRefusal> {
     // The source may have used the leader epochs of the removed records too. A replica that
-    // kept them could not tell them from the source's, so a cut needs every replica.
+    // kept them could not distinguish them from the source's, so a cut needs every replica.
     let mut needs_all = matches!(step, MirrorStep::Cutting(_));
     if planted::on("cut-without-all-replicas") {
         needs_all = false;
     }
     leader.await_agreement(key, needs_all, deadline).await?;
     let fork = match step {
-        MirrorStep::Switching(first_own) => Some(fork(partitions, key, *first_own).await?),
+        MirrorStep::Switching(first_own) => Some(read_fork(partitions, key, *first_own).await?),
         MirrorStep::Cutting(_) | MirrorStep::Forked(_) => None,
     };
     Ok(SettledPartition {
@@ -224,13 +246,14 @@ async fn end_step(
     })
 }
 
-/// Reads the fork from the log, because an earlier leader may have written the markers.
-async fn fork(
+/// Reads the fork from the log, because an earlier leader may have written the markers. The
+/// mirrored batches are those with leader epochs below `first_own`.
+async fn read_fork(
     partitions: &Partitions,
     key: PartitionKey,
     first_own: LeaderEpoch,
 ) -> Result<Fork, ErrorCode> {
-    let (reader, tail, from, log_end): (_, _, _, Offset) = {
+    let (reader, tail, from, log_end) = {
         let led = partitions.led(key);
         let led = led.ok_or(ErrorCode::NotLeaderOrFollower)?;
         let log_end = led.partition.log_end();
@@ -240,6 +263,7 @@ async fn fork(
         let from = tail.end.max(led.partition.log_start());
         (led.reader(key), tail, from, log_end)
     };
+    // The records after the fork are the abort markers of the switch.
     let mut aborted = Vec::new();
     if tail.end < log_end {
         aborted = reader.aborted(partitions, from, log_end).await?;
@@ -250,7 +274,7 @@ async fn fork(
         leader_epoch: tail.epoch,
         aborted_count: u32::try_from(aborted.len()).unwrap_or(u32::MAX),
         aborted: listed
-            .map(|one| (one.producer_id, one.first_offset))
+            .map(|transaction| (transaction.producer_id, transaction.first_offset))
             .collect(),
     })
 }

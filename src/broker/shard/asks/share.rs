@@ -1,4 +1,5 @@
-//! Takes acknowledgements of a share group's member, lends it records, and lets it wait for more.
+//! `ShareFetch` and `ShareAcknowledge` (KIP-932): applies a member's acknowledgements, acquires
+//! records for it, and lets it wait for more.
 
 use std::ops::Range;
 use std::rc::Rc;
@@ -12,25 +13,26 @@ use streambus_shards::{Buf, Traffic};
 use streambus_storage::PartitionKey;
 
 use super::Ask;
-use super::owners::{AboutPartition, CORE_ENDED};
+use super::owners::{AboutPartition, CORE_ENDED, CoreItems};
 use crate::Messenger;
 use crate::Shard;
 use crate::shares::LedGroup;
 
-/// Who asks, and for how much.
+/// The member that sends a request, and the limits of the request.
 #[derive(Debug, Clone)]
 pub struct ShareTerms {
     /// The stored id of the group.
     pub group: Arc<str>,
     /// The member's session.
     pub holder: Holder,
-    /// The records that it wants from all partitions together.
+    /// How many records the member wants from all partitions together.
     pub allowance: Allowance,
-    /// Their size. The first batch may exceed it.
+    /// The size limit for those records. The first batch may exceed it.
     pub bytes_max: usize,
-    /// Whether the session ends, and so releases what it still holds.
+    /// Whether the session ends, which releases the records that the member still holds.
     pub is_final: bool,
-    /// How long a quota keeps the member from acknowledging. Its locks last longer by this.
+    /// How long a quota throttles the member. Its acquisition locks last longer by this time,
+    /// because it can't acknowledge meanwhile.
     pub pause: Duration,
 }
 
@@ -41,9 +43,10 @@ pub struct ShareItem {
     pub key: PartitionKey,
     /// Ascending, and without overlaps.
     pub acknowledgements: Vec<Acknowledgement>,
-    /// Whether the member wants records of it.
+    /// Whether the member wants records of this partition.
     pub is_wanted: bool,
-    /// Whether it has just joined the session. The group may have been reset before that.
+    /// Whether the partition has just joined the session. The group's offsets may have been reset
+    /// before that.
     pub is_new: bool,
 }
 
@@ -68,9 +71,9 @@ pub struct ShareOutcome {
     pub acknowledge_error: ErrorCode,
     /// Whole batches, as stored.
     pub records: Vec<Buf>,
-    /// The offsets in them that the member now holds, with their delivery counts.
+    /// The offsets in those batches that the member has acquired, with their delivery counts.
     pub acquired: Vec<(Range<i64>, i16)>,
-    /// About how many records the member could have got, if it asked for none.
+    /// If the member asked for no records: about how many it could have acquired.
     pub waiting: i64,
 }
 
@@ -88,7 +91,7 @@ impl ShareOutcome {
             .sum()
     }
 
-    /// Takes over the result of a later attempt to get records.
+    /// Takes the records and the error of a later attempt, and keeps `acknowledge_error`.
     pub fn continue_with(&mut self, later: ShareOutcome) {
         *self = ShareOutcome {
             acknowledge_error: self.acknowledge_error,
@@ -99,14 +102,17 @@ impl ShareOutcome {
 
 /// The part of a request that concerns one core.
 #[derive(Debug)]
-pub struct ShareExchange(ShareTerms, Vec<ShareItem>);
+pub struct ShareExchange {
+    terms: ShareTerms,
+    items: Vec<ShareItem>,
+}
 
 impl Ask for Box<ShareExchange> {
     /// In the order of the items.
     type Answer = Vec<ShareOutcome>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<ShareOutcome> {
-        let ShareExchange(terms, items) = *self;
+        let ShareExchange { terms, items } = *self;
         LedGroup::of(&shard, &terms.group)
             .exchange(terms, &items)
             .await
@@ -152,8 +158,11 @@ pub async fn exchange_shares(
     terms: &ShareTerms,
     items: Vec<ShareItem>,
 ) -> Vec<ShareOutcome> {
-    let ask = |terms: &ShareTerms, items| Box::new(ShareExchange(terms.clone(), items));
-    let ended = || ShareOutcome {
+    let ask = |terms: &ShareTerms, items| {
+        let terms = terms.clone();
+        Box::new(ShareExchange { terms, items })
+    };
+    let stopped = || ShareOutcome {
         error: CORE_ENDED,
         acknowledge_error: CORE_ENDED,
         ..ShareOutcome::default()
@@ -161,35 +170,41 @@ pub async fn exchange_shares(
     let by_owner = messenger.by_owner(items).await;
     if by_owner.len() <= 1 || terms.allowance.records == 0 {
         return messenger
-            .ask_owners(by_owner, |items| ask(terms, items), ended)
+            .ask_owners(by_owner, |items| ask(terms, items), stopped)
             .await;
     }
-    // All cores take their acknowledgements at once. Then they lend in turn, because records
-    // above the member's limit can't be taken back.
-    let mut turns = Vec::new();
-    for (core, (places, items)) in &by_owner {
-        let items = items
+    // If all cores acquired records at once, they could exceed the member's limit together, and
+    // acquired records can't be taken back. So there are two rounds:
+    // 1. All cores apply their acknowledgements at once, and say whether they have records.
+    // 2. The cores with records are asked in the order of the request, until one returns some.
+    let mut second_round = Vec::new();
+    for (core, CoreItems { indexes, items }) in &by_owner {
+        let without_acknowledgements = items
             .iter()
             .map(|item| ShareItem::plain(item.key, item.is_wanted));
-        turns.push((places.clone(), *core, items.collect()));
+        let of_core = CoreItems {
+            indexes: indexes.clone(),
+            items: without_acknowledgements.collect(),
+        };
+        second_round.push((*core, of_core));
     }
-    turns.sort_by_key(|(places, ..)| places[0]);
+    second_round.sort_by_key(|(_, of_core)| of_core.indexes[0]);
     let mut without_records = terms.clone();
     without_records.allowance.records = 0;
     let mut outcomes = messenger
-        .ask_owners(by_owner, |items| ask(&without_records, items), ended)
+        .ask_owners(by_owner, |items| ask(&without_records, items), stopped)
         .await;
-    for (places, core, items) in turns {
-        if places.iter().all(|place| outcomes[*place].waiting == 0) {
+    for (core, CoreItems { indexes, items }) in second_round {
+        if indexes.iter().all(|index| outcomes[*index].waiting == 0) {
             continue;
         }
-        let lent = messenger
+        let fetched = messenger
             .ask(core, ask(terms, items))
             .await
             .unwrap_or_default();
-        let has_records = lent.iter().any(|one| !one.acquired.is_empty());
-        for (place, outcome) in places.into_iter().zip(lent) {
-            outcomes[place].continue_with(outcome);
+        let has_records = fetched.iter().any(|outcome| !outcome.acquired.is_empty());
+        for (index, outcome) in indexes.into_iter().zip(fetched) {
+            outcomes[index].continue_with(outcome);
         }
         if has_records {
             break;
@@ -207,16 +222,13 @@ pub async fn await_shares(
 ) {
     let by_owner = messenger.by_owner(keys).await;
     let bytes_min = bytes_min.div_ceil(by_owner.len().max(1));
-    let waits = by_owner.into_iter().map(|(core, (_, keys))| {
-        let group = Arc::clone(group);
-        Box::pin(messenger.ask(
-            core,
-            Box::new(AwaitShares {
-                group,
-                keys,
-                bytes_min,
-            }),
-        ))
+    let waits = by_owner.into_iter().map(|(core, of_core)| {
+        let ask = Box::new(AwaitShares {
+            group: Arc::clone(group),
+            keys: of_core.items,
+            bytes_min,
+        });
+        Box::pin(messenger.ask(core, ask))
     });
     any(waits.collect()).await;
 }

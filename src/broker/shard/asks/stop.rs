@@ -7,7 +7,7 @@ use streambus_shards::Traffic;
 use super::Ask;
 use crate::Shard;
 
-/// Answered once the core has started.
+/// Waits until a core has started. The ask does nothing: only a started core serves asks.
 #[derive(Debug, Clone, Copy)]
 pub struct AwaitStart;
 
@@ -19,7 +19,8 @@ impl Ask for AwaitStart {
     async fn run(self, _: Rc<Shard>) {}
 }
 
-/// Tells a core that the node stops: finish the requests that have begun, then close.
+/// Tells a core that the node stops. The core finishes the requests that have begun, then closes
+/// its connections.
 #[derive(Debug, Clone, Copy)]
 pub struct BeginStop;
 

@@ -12,7 +12,7 @@ use crate::{Messenger, Shard};
 /// The core that the controller runs on.
 pub const CONTROLLER_CORE: CoreId = CoreId(0);
 
-/// A command for the controller.
+/// A command for the controller, with the settings of this node's file. Boxed to fit a ring's slot.
 #[derive(Debug)]
 pub struct SubmitCommand(Box<(Command, NodeFile)>);
 

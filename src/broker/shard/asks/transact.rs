@@ -24,8 +24,8 @@ pub struct Transact(Box<(Box<str>, TransactionRequest)>);
 /// The result of a request. The error means that the coordinator cannot answer.
 pub type TransactOutcome = Result<TransactionAnswer, ErrorCode>;
 
-/// The transaction coordinators of one core. They use the shard, so the shard knows them only
-/// through this trait.
+/// The transaction coordinators of one core. Their crate depends on this one, so the shard knows
+/// them only through this trait.
 pub trait TransactionService {
     /// The partition that keeps the state of a transactional id.
     ///
@@ -46,19 +46,20 @@ pub trait TransactionService {
     /// The code for the client if this core cannot answer.
     fn describe(&self, transactional_id: &str) -> Result<Option<TransactionView>, ErrorCode>;
 
-    /// The transactional ids of this core that match a filter. `COORDINATOR_LOAD_IN_PROGRESS` while
-    /// one of their logs is read.
+    /// The transactional ids of this core that match a filter. Fails with
+    /// `COORDINATOR_LOAD_IN_PROGRESS` while one of the coordinators replays its log.
     fn list(self: Rc<Self>, filter: Box<TransactionFilter>) -> PendingListings;
 }
 
-/// A list of transactional ids, pending.
+/// The future of [`TransactionService::list`].
 pub type PendingListings =
     Pin<Box<dyn Future<Output = Result<Vec<TransactionListing>, ErrorCode>>>>;
 
 impl Ask for Transact {
     type Answer = Box<TransactOutcome>;
 
-    /// A producer's next transaction waits for the markers of the previous one.
+    /// These asks have tickets of their own, because they may take long: a producer's next
+    /// transaction waits for the markers of the previous one.
     const TRAFFIC: Traffic = Traffic::Transactions;
 
     async fn run(self, shard: Rc<Shard>) -> Box<TransactOutcome> {

@@ -71,12 +71,10 @@ impl Ask for WriteMarkers {
         let mut work = LongWork::default();
         for goal in written {
             outcomes.push(match goal {
-                Ok(goal) => shard
-                    .writers
-                    .appender
-                    .reached(goal)
-                    .await
-                    .map_err(|refusal| refusal.code),
+                Ok(goal) => {
+                    let committed = shard.writers.appender.await_goal(goal).await;
+                    committed.map_err(|refusal| refusal.code)
+                }
                 Err(code) => Err(code),
             });
             work.yield_if_needed().await;
@@ -111,7 +109,7 @@ impl MarkerWriter {
         }
     }
 
-    /// Appends a marker, unless it was appended before. Returns when it is committed.
+    /// Appends a marker, unless it was appended before. Returns the goal of its commit.
     async fn write(
         &self,
         place: MarkerPlace,
@@ -128,7 +126,8 @@ impl MarkerWriter {
         {
             return outcome;
         }
-        // The marker must come after the batches that arrived before it, and before later ones.
+        // The marker must come after the batches that arrived before it, and before later ones. So
+        // it waits in the partition's line, then in the lane's, and keeps its place in both.
         let mut turns = Vec::new();
         for line in &lines {
             let turn = line.join();
@@ -138,16 +137,16 @@ impl MarkerWriter {
         loop {
             match self.try_write(place, end, epoch_is_new) {
                 Ok(outcome) => return outcome,
-                Err(full) => self
-                    .space
-                    .wait_for_room(&full)
-                    .await
-                    .map_err(|it| it.code)?,
+                Err(full_lane) => {
+                    let room = self.space.wait_for_room(&full_lane).await;
+                    room.map_err(|refusal| refusal.code)?;
+                }
             }
         }
     }
 
-    /// Tries to append a marker. Returns its lane if the lane is full.
+    /// Appends a marker without waiting. The outer `Err` returns the lane if that is full: wait for
+    /// room, and try again.
     fn try_write(
         &self,
         place: MarkerPlace,
@@ -172,7 +171,7 @@ impl MarkerWriter {
             offset,
             deadline,
         };
-        if let Some(outcome) = unwritten(&led, end) {
+        if let Some(outcome) = outcome_without_marker(&led, end) {
             return Ok(outcome.map(goal));
         }
         let admission = led
@@ -181,7 +180,7 @@ impl MarkerWriter {
         let offset = match admission {
             MarkerAdmission::Append { offset } => offset,
             MarkerAdmission::Done { end } => return Ok(Ok(goal(end))),
-            MarkerAdmission::Refuse(refusal) => return Ok(Err(code(refusal))),
+            MarkerAdmission::Refuse(refusal) => return Ok(Err(error_code(refusal))),
         };
         let batch = end
             .marker
@@ -198,6 +197,7 @@ impl MarkerWriter {
         if led.partition.marker_appended(end, offset, now_ms) {
             self.producers.entered(key, end.producer_id, now_ms);
         }
+        // A group coordinator must learn that a transaction with offsets has ended.
         let is_observed = led.is_internal();
         drop(led);
         if is_observed {
@@ -228,21 +228,25 @@ pub async fn write_markers_here(messenger: &Messenger, markers: Markers) -> Vec<
         .await
 }
 
-/// The result of a marker that a topic does not take because it is not writable: the offset that
-/// must be committed first, or the refusal.
-fn unwritten(led: &HostedPartition, end: &TransactionEnd) -> Option<Result<Offset, ErrorCode>> {
+/// The outcome if the topic's mirror state allows no marker: the offset that must be committed
+/// before success is reported, or the error. `None` if the marker is to be written.
+fn outcome_without_marker(
+    led: &HostedPartition,
+    end: &TransactionEnd,
+) -> Option<Result<Offset, ErrorCode>> {
     match led.mirror.state {
         MirrorState::Writable => None,
+        // A read-only topic takes only the markers of transactions that are still open in it.
         MirrorState::ReadOnly if led.partition.producers().has_transaction(end.producer_id) => None,
         MirrorState::ReadOnly => Some(Ok(led.partition.log_end())),
-        // The source ends the transactions of a mirror. A coordinator would repeat a refused marker
-        // forever, so only an operator is refused.
+        // Only the source ends the transactions of a mirror. A coordinator, whose marker has a
+        // decision, would repeat a refused marker forever. So only an operator gets an error.
         _ if end.marker.decision.is_some() => Some(Ok(led.partition.log_start())),
         _ => Some(Err(ErrorCode::PolicyViolation)),
     }
 }
 
-fn code(refusal: MarkerRefusal) -> ErrorCode {
+fn error_code(refusal: MarkerRefusal) -> ErrorCode {
     match refusal {
         MarkerRefusal::OtherLeaderEpoch { .. } => ErrorCode::NotLeaderOrFollower,
         MarkerRefusal::FencedCoordinator { .. } => ErrorCode::TransactionCoordinatorFenced,
@@ -267,6 +271,9 @@ mod tests {
             },
             MarkerRefusal::Undecided,
         ];
-        assert_eq!(refusals.map(|one| i16::from(code(one))), [6, 52, 47, 42]);
+        assert_eq!(
+            refusals.map(|one| i16::from(error_code(one))),
+            [6, 52, 47, 42]
+        );
     }
 }

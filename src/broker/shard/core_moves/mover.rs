@@ -152,7 +152,7 @@ impl Mover {
         let shard = &self.shard;
         let hosted = self.shard.partitions.get_mut(job.key);
         let own = hosted.filter(|hosted| hosted.lane_number() == job.lane);
-        shard.hosting.former().has((job.key, job.lane))
+        shard.hosting.former().has(job.key, job.lane)
             || own.is_some_and(|mut it| {
                 let log = it.log(&shard.image, job.key);
                 it.is_being_cut() || it.life.is_outdated(&log)

@@ -1,14 +1,15 @@
-//! Logs that are no longer replicas: their partition has left the node, or has another lane of it.
+//! Former replicas: logs whose partition was reassigned to other nodes, or to another lane here.
 //!
-//! Such a log stays until [`Proof::lets_go`] says that it may go. Until then it follows the log
-//! start of its partition, and may win an unclean election. If it becomes a replica again in any
-//! other way, it is copied anew. [`streambus_metadata::tables::former_replicas`] has what the
-//! cluster knows of it.
+//! Such a log stays until [`Proof::lets_go`] allows its deletion. Until then its log start follows
+//! the partition's, and it may win an unclean election. If it becomes a replica again in any other
+//! way, its records are copied anew. [`streambus_metadata::tables::former_replicas`] has what the
+//! cluster knows of such logs.
 
 mod reports;
 
 use std::cell::{RefCell, RefMut};
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::rc::Rc;
 
 use streambus_metadata::tables::core_moves::OtherLane;
@@ -25,6 +26,7 @@ use streambus_shards::sync::Notify;
 use streambus_telemetry::{PartitionProblem, PartitionTrouble};
 
 use super::HostedPartition;
+use crate::asks::FoundReplica;
 use crate::image::CoreImage;
 use crate::lanes::Lanes;
 use crate::lease::NodeLease;
@@ -33,18 +35,38 @@ use crate::replicas::{LogChecks, SideLog, held_ends, sealed};
 use crate::upkeep::Space;
 pub use reports::keep_former_replicas;
 
-/// The most that health names.
+/// The most former replicas that the health report names.
 const NAMED_MAX: usize = 10;
 
-/// A partition, and the number of a lane.
-pub(crate) type LogInLane = (PartitionKey, u16);
+/// Identifies a log on this node. A partition may have logs in several lanes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct LogInLane {
+    pub(super) key: PartitionKey,
+    pub(super) lane: u16,
+}
 
-/// The leader epoch of the last intact record of a log, and the offset after it.
+impl LogInLane {
+    /// The range that contains the logs of these partitions in all lanes.
+    fn range(first: PartitionKey, last: PartitionKey) -> RangeInclusive<LogInLane> {
+        let start = LogInLane {
+            key: first,
+            lane: 0,
+        };
+        let end = LogInLane {
+            key: last,
+            lane: u16::MAX,
+        };
+        start..=end
+    }
+}
+
+/// The leader epoch of the last intact record of a log, and the offset after that record. An
+/// unclean election prefers the log with the largest pair.
 pub(crate) type LogReach = (Option<i32>, i64);
 
-/// See the module.
+/// The state of one former replica.
 pub(super) struct FormerReplica {
-    /// The lane still asks for its producers when it flushes.
+    /// Kept because the lane still asks for the producer state when it flushes.
     pub(super) partition: Partition,
     pub(super) life: ReplicaLife,
 }
@@ -66,11 +88,12 @@ impl FormerReplica {
 
 /// The former replicas in the lanes of one core.
 pub(crate) struct FormerReplicas {
+    /// The logs that are on the disks.
     kept: RefCell<BTreeMap<LogInLane, FormerReplica>>,
-    /// The logs in these lanes that have a record in the metadata.
+    /// The logs in this core's lanes that the metadata list as former replicas.
     recorded: RefCell<BTreeSet<LogInLane>>,
-    /// Notified when either has got a log.
-    came: Notify,
+    /// Notified when `kept` or `recorded` gains a log.
+    added: Notify,
     image: Rc<CoreImage>,
     lanes: Rc<Lanes>,
     lease: Rc<NodeLease>,
@@ -83,7 +106,7 @@ impl FormerReplicas {
         let former = FormerReplicas {
             kept: RefCell::default(),
             recorded: RefCell::default(),
-            came: Notify::default(),
+            added: Notify::default(),
             image: Rc::clone(&base.image),
             lanes: Rc::clone(&base.lanes),
             lease: Rc::clone(&base.lease),
@@ -91,48 +114,50 @@ impl FormerReplicas {
             checks: Rc::clone(checks),
         };
         base.image.with(|image| {
-            for lane in image.table::<tables::FormerReplica>().keys() {
-                former.note_record(*lane);
+            for record_key in image.table::<tables::FormerReplica>().keys() {
+                former.update_recorded(*record_key);
             }
         });
         former
     }
 
-    /// Follows a delta that the image has absorbed.
+    /// Updates `recorded` from a delta that the image has absorbed.
     pub(crate) fn absorbed(&self, delta: &Delta) {
         for edit in delta.edits::<tables::FormerReplica>() {
-            self.note_record(edit.key);
+            self.update_recorded(edit.key);
         }
     }
 
-    fn note_record(&self, former: OtherLane) {
-        let (key, node, lane) = former;
+    /// Makes `recorded` match the image for one log, if that is on this node.
+    fn update_recorded(&self, record_key: OtherLane) {
+        let (key, node, lane) = record_key;
         if node != self.image.with(NodeView::node) {
             return;
         }
-        if self.lanes.get(lane).is_some() && self.record((key, lane)).is_some() {
-            self.recorded.borrow_mut().insert((key, lane));
-            self.came.notify_all();
+        let log = LogInLane { key, lane };
+        if self.lanes.get(lane).is_some() && self.metadata_record(log).is_some() {
+            self.recorded.borrow_mut().insert(log);
+            self.added.notify_all();
         } else {
-            self.recorded.borrow_mut().remove(&(key, lane));
+            self.recorded.borrow_mut().remove(&log);
         }
     }
 
-    fn record(&self, (key, lane): LogInLane) -> Option<tables::FormerReplica> {
+    fn metadata_record(&self, log: LogInLane) -> Option<tables::FormerReplica> {
         self.image.with(|image| {
             let records = image.table::<tables::FormerReplica>();
-            records.get(&(key, image.node(), lane)).copied()
+            records.get(&(log.key, image.node(), log.lane)).copied()
         })
     }
 
-    pub(super) fn keep(&self, log: LogInLane, former: FormerReplica) {
+    pub(super) fn insert(&self, log: LogInLane, former: FormerReplica) {
         let other = self.kept.borrow_mut().insert(log, former);
         assert!(other.is_none(), "{log:?} has left its lane twice");
-        self.came.notify_all();
+        self.added.notify_all();
     }
 
-    pub(crate) fn has(&self, log: LogInLane) -> bool {
-        self.kept.borrow().contains_key(&log)
+    pub(crate) fn has(&self, key: PartitionKey, lane: u16) -> bool {
+        self.kept.borrow().contains_key(&LogInLane { key, lane })
     }
 
     pub(super) fn all(&self) -> Vec<LogInLane> {
@@ -140,60 +165,72 @@ impl FormerReplicas {
     }
 
     pub(super) fn of_topic(&self, topic: TopicId) -> Vec<LogInLane> {
-        let [first, last] = [0, i32::MAX].map(|index| PartitionKey { topic, index });
+        let key = |index| PartitionKey { topic, index };
         let kept = self.kept.borrow();
-        let own = kept.range((first, 0)..=(last, u16::MAX));
-        own.map(|(log, _)| *log).collect()
+        let of_topic = kept.range(LogInLane::range(key(0), key(i32::MAX)));
+        of_topic.map(|(log, _)| *log).collect()
     }
 
     /// The state of a log, for the events of its lane.
-    pub(crate) fn partition(&self, log: LogInLane) -> Option<RefMut<'_, Partition>> {
+    pub(crate) fn partition(&self, key: PartitionKey, lane: u16) -> Option<RefMut<'_, Partition>> {
+        let log = LogInLane { key, lane };
         let kept = self.kept.borrow_mut();
         RefMut::filter_map(kept, |kept| Some(&mut kept.get_mut(&log)?.partition)).ok()
     }
 
-    /// A commit has ended that began while the log was a replica.
-    pub(crate) fn durable(&self, log: LogInLane, end: Offset) {
+    /// Advances the durable end of a log, after a commit that began while the log was a replica.
+    pub(crate) fn durable(&self, key: PartitionKey, lane: u16, end: Offset) {
         let mut kept = self.kept.borrow_mut();
-        if let Some(former) = kept.get_mut(&log).filter(|it| !it.life.is_truncating()) {
+        let former = kept.get_mut(&LogInLane { key, lane });
+        if let Some(former) = former.filter(|it| !it.life.is_truncating()) {
             former.partition.durable(end);
         }
     }
 
-    /// A repair may have dropped records from this offset on. Returns whether there is such a log.
+    /// Records that a repair may have dropped a partition's records from `start` on. Returns
+    /// whether the partition has a former replica here.
     pub(crate) fn note_hole(&self, key: PartitionKey, start: Offset) -> bool {
         let mut kept = self.kept.borrow_mut();
-        let own = kept.range_mut((key, 0)..=(key, u16::MAX));
         let mut has_log = false;
-        for (_, former) in own {
+        for (_, former) in kept.range_mut(LogInLane::range(key, key)) {
             former.life.note_hole(start);
             has_log = true;
         }
         has_log
     }
 
-    /// Takes a log that becomes a replica again.
-    pub(super) fn resume(&self, log: LogInLane) -> Option<FormerReplica> {
+    /// Removes and returns a log that becomes a replica again. A log that left during a truncation
+    /// stays.
+    pub(super) fn resume(&self, key: PartitionKey, lane: u16) -> Option<FormerReplica> {
+        let log = LogInLane { key, lane };
         let mut kept = self.kept.borrow_mut();
-        kept.get(&log)
-            .filter(|former| !former.life.is_truncating())?;
+        if kept.get(&log)?.life.is_truncating() {
+            return None;
+        }
         kept.remove(&log)
     }
 
-    /// Forgets a log if it may go, or if its disk has failed. Returns whether it has.
-    pub(super) fn release(&self, log: LogInLane) -> bool {
-        let ends = self.lanes.get(log.1).and_then(|it| held_ends(it, log.0));
-        let may_go = ends.is_none_or(|ends| self.proof(log).lets_go(ends.start..ends.end));
-        may_go && self.kept.borrow_mut().remove(&log).is_some()
+    /// Forgets a log if it may be deleted, or if its disk has failed. Returns whether the log was
+    /// forgotten. The caller then deletes it from the lane.
+    pub(super) fn remove_if_deletable(&self, log: LogInLane) -> bool {
+        let lane = self.lanes.get(log.lane);
+        let ends = lane.and_then(|lane| held_ends(lane, log.key));
+        let is_deletable = ends.is_none_or(|ends| self.proof(log).lets_go(ends.start..ends.end));
+        if !is_deletable {
+            return false;
+        }
+        self.kept.borrow_mut().remove(&log).is_some()
     }
 
-    /// Whether no controller can have decided much that this core does not know.
-    fn is_current(&self, image: &NodeView) -> bool {
+    /// Whether the image is recent: the node is standalone, or has started and holds a lease.
+    fn image_is_current(&self, image: &NodeView) -> bool {
         image.voters().is_empty()
             || (!self.checks.is_starting() && self.lease.certainty() == Certainty::Sure)
     }
 
-    fn proof(&self, (key, lane): LogInLane) -> Proof {
+    /// What proves that the records of a log are no longer needed.
+    fn proof(&self, log: LogInLane) -> Proof {
+        let LogInLane { key, lane } = log;
         if planted::on("drop-a-replica-without-proof") {
             return Proof::GivenUp;
         }
@@ -201,7 +238,7 @@ impl FormerReplicas {
             // The controller may be about to elect a log that has answered its poll.
             let poll = image.table::<LogPoll>().get(&key);
             let is_polled = poll.is_some_and(|poll| poll.winner.is_none());
-            if image.place(key).is_some() && (is_polled || !self.is_current(image)) {
+            if image.place(key).is_some() && (is_polled || !self.image_is_current(image)) {
                 return Proof::None;
             }
             image.former_replica_proof((key, image.node(), lane), |topic| {
@@ -210,17 +247,18 @@ impl FormerReplicas {
         })
     }
 
-    /// Deletes the records of a log before `start`, because its partition has deleted them. An
-    /// empty log needs no proof, and goes.
-    fn trim(&self, (key, number): LogInLane, start: Offset) -> Option<()> {
+    /// Deletes the records of a log before `start`, because its partition has deleted them. A log
+    /// that becomes empty needs no proof, so the next check deletes it.
+    fn trim(&self, log: LogInLane, start: Offset) -> Option<()> {
         if planted::on("trim-no-former-replica") {
             return None;
         }
+        let key = log.key;
         let mut kept = self.kept.borrow_mut();
-        let former = kept.get_mut(&(key, number))?;
-        let lane = self.lanes.get(number)?;
+        let former = kept.get_mut(&log)?;
+        let lane = self.lanes.get(log.lane)?;
         if sealed(lane, key).is_some() {
-            // The replacement of this log may be repeated, and needs its start as it is.
+            // A sealed second log may still replace this one, and needs its log start unchanged.
             return None;
         }
         if former.life.is_truncating() {
@@ -228,7 +266,8 @@ impl FormerReplicas {
             return lane.retain_from(key, start).map(drop);
         }
         let start = lane.retain_from(key, start.min(former.partition.durable_end()))?;
-        // Only committed offsets are deleted. The log may have left before it learned of that.
+        // The leader deletes only committed offsets. This log may have left before it learned that
+        // they were committed.
         former.partition.advance_high_watermark(start);
         let moved = former.partition.advance_log_start(start);
         assert!(moved.is_ok(), "{key} is committed up to {start}");
@@ -236,34 +275,38 @@ impl FormerReplicas {
     }
 
     /// How far a log reaches. `None` if it can't become a replica.
-    fn reach(&self, (key, number): LogInLane) -> Option<LogReach> {
+    fn reach(&self, log: LogInLane) -> Option<LogReach> {
+        let key = log.key;
         let kept = self.kept.borrow();
-        let former = kept.get(&(key, number));
-        let former = former.filter(|it| !it.life.is_truncating())?;
-        let lane = self.lanes.get(number)?;
+        let former = kept.get(&log).filter(|it| !it.life.is_truncating())?;
+        let lane = self.lanes.get(log.lane)?;
         // A sealed second log replaces the end of the first one, once that is a replica again.
-        let (newest, end) = match sealed(lane, key) {
+        let (newest_log, end) = match sealed(lane, key) {
             Some(_) => (SideLog::Second.of(key), held_ends(lane, key)?.end),
             None => (key, former.life.intact_end(former.partition.log_end())),
         };
-        let mut epochs = lane.leader_epochs(newest).into_iter();
+        let mut epochs = lane.leader_epochs(newest_log).into_iter();
         let last = epochs.rfind(|(_, start)| *start < end);
         Some((last.map(|(epoch, _)| epoch.0), end.0))
     }
 
-    /// How far the logs of a partition reach that could become its replica.
-    pub(crate) fn reaches(&self, key: PartitionKey) -> Vec<(LogReach, u16)> {
+    /// The logs of a partition that could become its replica.
+    pub(crate) fn electable(&self, key: PartitionKey) -> Vec<FoundReplica> {
         let kept = self.kept.borrow();
-        let own = kept.range((key, 0)..=(key, u16::MAX));
-        own.filter_map(|(log, _)| Some((self.reach(*log)?, log.1)))
-            .collect()
+        let logs = kept.range(LogInLane::range(key, key));
+        let found = logs.filter_map(|(log, _)| {
+            let reach = self.reach(*log)?;
+            let lane = log.lane;
+            Some(FoundReplica { key, reach, lane })
+        });
+        found.collect()
     }
 
-    /// What health says of them.
+    /// The entry of the former replicas in the health report, if there are any.
     pub(crate) fn trouble(&self) -> Option<PartitionTrouble> {
         let kept = self.kept.borrow();
         let named = kept.keys().take(NAMED_MAX).map(|log| self.name_of(*log));
-        let is_shown = !kept.is_empty() && self.image.with(|image| self.is_current(image));
+        let is_shown = !kept.is_empty() && self.image.with(|image| self.image_is_current(image));
         is_shown.then(|| PartitionTrouble {
             kind: PartitionProblem::FormerReplica,
             count: kept.len(),
@@ -271,8 +314,9 @@ impl FormerReplicas {
         })
     }
 
-    /// Its partition and its data directory.
-    pub(super) fn name_of(&self, (key, lane): LogInLane) -> String {
+    /// Names a log for messages, by its partition and its data directory.
+    pub(super) fn name_of(&self, log: LogInLane) -> String {
+        let LogInLane { key, lane } = log;
         let directory = self.lanes.get(lane).map(|it| self.space.directory_of(it));
         format!(
             "{} in {}",

@@ -41,8 +41,9 @@ use crate::upkeep::InSyncKeeper;
 
 /// The partitions that get new settings in one step, about 100 µs.
 const REFRESHED_AT_ONCE: i32 = 256;
-/// How often former replicas are judged while there are any. A new lease brings no delta.
-const JUDGE_EVERY: Duration = Duration::from_millis(200);
+/// How often former replicas are checked for the proof that lets them be deleted. A timer is needed
+/// because that proof also depends on the lease, and a new lease brings no delta.
+const FORMER_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// What the partitions of a topic share.
 struct TopicParts {
@@ -52,10 +53,19 @@ struct TopicParts {
     is_internal: bool,
 }
 
+/// A partition's key and its entry in the metadata, with what it shares with its topic.
+#[derive(Clone, Copy)]
+struct PartitionSpec<'a> {
+    key: PartitionKey,
+    place: &'a PartitionPlace,
+    parts: &'a TopicParts,
+}
+
 /// Adds and removes the partitions of one core, and gives them their roles and settings.
 pub(crate) struct Hosting {
     former: FormerReplicas,
-    is_judging: Cell<bool>,
+    /// Whether the task runs that deletes former replicas.
+    is_checking_former: Cell<bool>,
     lifecycle: Rc<Lifecycle>,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
@@ -80,12 +90,13 @@ impl Hosting {
         base: &BaseParts,
         producers: &Rc<KnownProducers>,
         observers: &Rc<Observers>,
-        (moves, copies): (&Rc<CoreMoves>, &Rc<Copies>),
+        moves: &Rc<CoreMoves>,
+        copies: &Rc<Copies>,
         replicas: &ReplicaParts,
     ) -> Hosting {
         Hosting {
             former: FormerReplicas::new(base, &replicas.checks),
-            is_judging: Cell::default(),
+            is_checking_former: Cell::default(),
             lifecycle: Rc::clone(&base.lifecycle),
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
@@ -110,21 +121,31 @@ impl Hosting {
         &self.former
     }
 
-    /// Takes over what a lane has of a partition that is no longer in it.
+    /// Keeps a recovered log as a former replica, because the metadata no longer assign its
+    /// partition to this lane.
     pub(crate) fn found_former(self: &Rc<Self>, lane: u16, found: RecoveredPartition) {
         let key = found.key;
         let place = self.image.with(|image| image.place(key).cloned());
         let place = place.expect("only a known partition has moved");
         let role = Role::Follower(place.leader_epoch, place.leader);
-        let former = FormerReplica::recovered(partition(role, &place, Some(found)));
-        self.former.keep((key, lane), former);
-        self.begin_judging((key, lane));
+        let former = FormerReplica::recovered(build_partition(role, &place, Some(found)));
+        let log = LogInLane { key, lane };
+        self.former.insert(log, former);
+        self.drop_once_proven(log);
     }
 
-    /// Call this if the core may have missed that a replica has left and come back: at a start, and
-    /// for a snapshot. A replica that has come back stays among the added ones until it is in sync.
-    /// Most of those have never left, so a log goes on if comparing its epochs is enough.
-    pub(crate) fn doubt(&self, key: PartitionKey) {
+    /// Marks a log as outdated if it may be left over from an earlier assignment. Call this when
+    /// the core may have missed deltas: at a start, and for a snapshot of the metadata.
+    ///
+    /// For example:
+    ///
+    /// 1. While this node is down, a reassignment removes its replica. A second one adds it again.
+    /// 2. The node starts, and finds the old log. The metadata show only a replica that is being
+    ///    added, as they do until it is in sync.
+    /// 3. Most such replicas have never left. So the log is kept wherever a comparison of leader
+    ///    epochs finds every difference. That is not so if the topic is compacted or mirrored, or
+    ///    deletes its tiered records when tiering is turned off. Such a log is copied again.
+    pub(crate) fn mark_if_outdated(&self, key: PartitionKey) {
         let Some(mut hosted) = self.partitions.get_mut(key) else {
             return;
         };
@@ -135,14 +156,14 @@ impl Hosting {
         let lane = hosted.lane_number;
         let is_outdated = self.image.with(|image| {
             let node = image.node();
-            let moving = image.reassignment(key.topic, key.index);
+            let reassignment = image.reassignment(key.topic, key.index);
             let may_differ = |topic: &Rc<Topic>| {
                 image.topic_settings(topic).cleanup_policy.compact
                     || image.table::<MirrorTopic>().contains_key(&key.topic)
                     || is_on(&topic.configs, DELETE_ON_DISABLE)
             };
             image.is_outdated((key, node, lane))
-                || (moving.is_some_and(|it| !it.before.contains(&node))
+                || (reassignment.is_some_and(|it| !it.before.contains(&node))
                     && image.topic_by_id(key.topic).is_some_and(may_differ))
         });
         if is_outdated {
@@ -150,7 +171,8 @@ impl Hosting {
         }
     }
 
-    /// Follows a delta that the image has absorbed. `deleted` are the topics that it deleted.
+    /// Applies a delta to the hosted partitions, after the image has absorbed it. `deleted` are the
+    /// topics that the delta has deleted.
     pub(crate) fn absorbed(self: &Rc<Self>, delta: &Delta, deleted: &[Rc<Topic>]) {
         self.in_sync.request_full_scan();
         for topic in deleted {
@@ -158,16 +180,17 @@ impl Hosting {
             self.observers.notify_role_changes(&topic.name, &events);
         }
         let is_snapshot = delta.after.next() != delta.index;
-        // The removal of a replica begins a leader epoch, and so does another lane. This comes
-        // first, because any change of a topic gives its partitions their new epochs.
+        // A snapshot may hide that a replica was removed or changed its lane. Both begin a leader
+        // epoch, so compare the epochs. This comes first, because any change of a topic below gives
+        // its partitions their new epochs.
         for change in delta.changes.iter().filter(|_| is_snapshot) {
             if let Change::PartitionChanged { id, index, place } = change {
                 let topic = *id;
                 let index = *index;
                 let key = PartitionKey { topic, index };
-                let known = self.partitions.get(key).map(|hosted| hosted.role.epoch());
-                if known != Some(place.leader_epoch) {
-                    self.doubt(key);
+                let known_epoch = self.partitions.get(key).map(|hosted| hosted.role.epoch());
+                if known_epoch != Some(place.leader_epoch) {
+                    self.mark_if_outdated(key);
                 }
             }
         }
@@ -181,7 +204,7 @@ impl Hosting {
                 | Change::ReassignmentSet { id, index, .. } => {
                     self.refresh(*id, *index..*index + 1);
                 }
-                // Also the defaults of topics: see `refresh_all`.
+                // This may change the defaults of topics. The caller then calls `refresh_all`.
                 Change::BrokerConfigsSet { .. }
                 | Change::TopicDeleted { .. }
                 | Change::GroupConfigsSet { .. }
@@ -189,7 +212,7 @@ impl Hosting {
                 | Change::DeletedTopicsSet { .. }
                 | Change::ProducerIdsAllocated { .. }
                 | Change::VersionFinalized { .. }
-                // What these mean for partitions is in changes of their own.
+                // Their effects on partitions come as separate changes.
                 | Change::NodeRegistered { .. }
                 | Change::NodeFenced { .. }
                 | Change::NodeRemoved { .. }
@@ -230,6 +253,7 @@ impl Hosting {
         }
     }
 
+    /// Makes some partitions of a topic match the image, and tells the observers of new roles.
     fn refresh(self: &Rc<Self>, id: TopicId, partitions: Range<i32>) {
         let topic = self.image.with(|image| image.topic_by_id(id).cloned());
         if let Some(topic) = topic {
@@ -239,8 +263,8 @@ impl Hosting {
         }
     }
 
-    /// Hosts those of the given partitions that are on this core's lanes, with their current roles
-    /// and settings. Removes partitions that this node no longer holds.
+    /// Hosts each of these partitions that belongs on this core's lanes, with its current role and
+    /// settings. Removes those that no longer belong here. Returns the changes of roles.
     pub(crate) fn host(
         self: &Rc<Self>,
         topic: &Topic,
@@ -269,30 +293,36 @@ impl Hosting {
             };
             let Holdings { replica: own, copy } = self.moves.held_here(key, place);
             events.extend(self.follow_lanes(key, own, copy));
-            // A copy is trusted only in the process that wrote it.
-            let copy = copy.filter(|(lane, _)| !self.former.has((key, *lane)));
-            let copies = (&*self.copies.partitions, &*self.copies.producers);
+            // A copy is trusted only in the process that wrote it. One from before a restart is a
+            // former replica, and must be deleted before the copy begins again.
+            let copy = copy.filter(|(lane, _)| !self.former.has(key, *lane));
+            let spec = PartitionSpec {
+                key,
+                place,
+                parts: &parts,
+            };
+            let copies = &self.copies;
             if let Some((mut hosted, role)) =
-                self.entry(copies, (key, place), copy, &parts, recovered)
+                self.get_or_add(&copies.partitions, &copies.producers, spec, copy, recovered)
             {
-                assume_role(&mut hosted, (key, place), role, &self.copies.sources);
+                assume_role(&mut hosted, key, place, role, &copies.sources);
             }
             let before = self.partitions.get(key).map(|hosted| hosted.role);
-            let replicas = (&*self.partitions, &*self.producers);
             let Some((mut hosted, role)) =
-                self.entry(replicas, (key, place), own, &parts, recovered)
+                self.get_or_add(&self.partitions, &self.producers, spec, own, recovered)
             else {
                 continue;
             };
             hosted.validation.clone_from(&validation);
-            (hosted.conditions, hosted.mirror.state) = (parts.conditions, mirror);
+            hosted.conditions = parts.conditions;
+            hosted.mirror.state = mirror;
             let claims_start = |image: &NodeView| Some(image.table::<ClaimsStart>().get(&key)?.0);
             hosted.mirror.claims_start = self.image.with(claims_start);
             let may_cache = self.image.with(|image| image.may_cache(topic, index));
             hosted.caching = self
                 .marks
                 .caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
-            assume_role(&mut hosted, (key, place), role, &self.sources);
+            assume_role(&mut hosted, key, place, role, &self.sources);
             self.settle_second_log(&mut hosted, key);
             self.follow_tier(&mut hosted, key);
             self.checks.check_if_needed(&mut hosted, key, place);
@@ -309,6 +339,7 @@ impl Hosting {
                     hosted.waiters.wake_writers();
                 }
             }
+            // A leader that is not ready to serve is not announced yet.
             let is_ready = |event: &RoleEvent| {
                 hosted.is_led() || !matches!(event, RoleEvent::BecameLeader(..))
             };
@@ -317,7 +348,8 @@ impl Hosting {
         events
     }
 
-    /// Takes care of a second log that an earlier start or leader epoch has left.
+    /// Handles a second log that an earlier start or leader epoch has left. A sealed one replaces
+    /// the records of the first log. An unfinished one is discarded.
     fn settle_second_log(&self, hosted: &mut HostedPartition, key: PartitionKey) {
         let state = hosted.life.state();
         if !matches!(state, ReplicaState::Leader | ReplicaState::Follower(_)) {
@@ -329,6 +361,7 @@ impl Hosting {
         }
     }
 
+    /// Updates a partition from the head of its tiered log in the metadata.
     fn follow_tier(&self, hosted: &mut HostedPartition, key: PartitionKey) {
         self.image.with(|image| {
             hosted.follow_tier(key, image, &self.tiers);
@@ -340,21 +373,22 @@ impl Hosting {
         }
     }
 
-    /// Removes the replica and the copy if they belong in other lanes now. A copy in the lane of
-    /// the replica becomes the replica.
+    /// Removes the replica and the copy of a move if they belong in other lanes now. When a move
+    /// ends, the replica's new lane is that of the copy, and the copy becomes the replica.
     fn follow_lanes(
         self: &Rc<Self>,
         key: PartitionKey,
         own: Holding,
         copy: Holding,
     ) -> Vec<RoleEvent> {
-        let [own, copy] = [own, copy].map(|held| held.map(|(lane, _)| lane));
+        let own_lane = own.map(|(lane, _)| lane);
+        let copy_lane = copy.map(|(lane, _)| lane);
         let has_left = self
             .partitions
             .get(key)
-            .is_some_and(|it| Some(it.lane_number) != own);
+            .is_some_and(|it| Some(it.lane_number) != own_lane);
         let events = if has_left {
-            self.give_up(key)
+            self.remove_replica(key)
         } else {
             Vec::new()
         };
@@ -364,8 +398,10 @@ impl Hosting {
             .get(key)
             .map(|it| (it.lane_number, it.is_being_cut()));
         match copied {
-            Some((lane, _)) if Some(lane) == copy => {}
-            Some((lane, false)) if Some(lane) == own => {
+            // The move goes on.
+            Some((lane, _)) if Some(lane) == copy_lane => {}
+            // The move has ended.
+            Some((lane, is_being_cut)) if Some(lane) == own_lane && !is_being_cut => {
                 let mut hosted = self.take_copy(key).expect("it was there");
                 hosted.set_replicas(ReplicaRole::None);
                 // Its records came from the old lane, which may have had them from any leader.
@@ -373,29 +409,35 @@ impl Hosting {
                 self.producers.all_entered(key, &hosted.partition);
                 self.partitions.0.borrow_mut().insert(key, hosted);
             }
-            Some(_) => self
-                .take_copy(key)
-                .into_iter()
-                .for_each(|it| self.leave(key, *it)),
+            // The copy belongs nowhere, or is being truncated.
+            Some(_) => {
+                let hosted = self.take_copy(key).expect("it was there");
+                self.retire_log(key, *hosted);
+            }
             None => {}
         }
         events
     }
 
-    /// The partition among replicas or copies, with its current settings. Adds it if it is new.
-    fn entry<'a>(
+    /// Returns a partition with its current settings, and the role that it should have. Adds it to
+    /// `all` if it is new. `all` and `producers` are either the replicas' or the copies'.
+    ///
+    /// `None` if this core should not have the partition, or can't host it yet.
+    fn get_or_add<'a>(
         &self,
-        (all, producers): (&'a Partitions, &KnownProducers),
-        (key, place): (PartitionKey, &PartitionPlace),
+        all: &'a Partitions,
+        producers: &KnownProducers,
+        spec: PartitionSpec<'_>,
         held: Holding,
-        parts: &TopicParts,
         recovered: &mut RecoveredPartitions,
     ) -> Option<(RefMut<'a, HostedPartition>, Role)> {
-        // One that has left the lane and comes back is hosted once its old records are gone.
+        let PartitionSpec { key, place, parts } = spec;
+        // A partition that returns to a lane is hosted only once its old records there are deleted.
         let (lane_number, role) = held.filter(|(lane, _)| !self.lanes.is_dropping(key, *lane))?;
         let lane = self.lanes.get(lane_number)?;
-        let resumed = self.former.resume((key, lane_number));
-        if self.former.has((key, lane_number)) {
+        let resumed = self.former.resume(key, lane_number);
+        // A former replica that left during a truncation can't resume. It must be deleted first.
+        if self.former.has(key, lane_number) {
             return None;
         }
         let new = || {
@@ -405,7 +447,10 @@ impl Hosting {
                 (former.partition, former.life)
             } else {
                 let found = recovered.remove(&(key, lane_number));
-                (partition(role, place, found), ReplicaLife::new(is_proven))
+                (
+                    build_partition(role, place, found),
+                    ReplicaLife::new(is_proven),
+                )
             };
             partition.begin_epoch(role.epoch());
             producers.all_entered(key, &partition);
@@ -445,23 +490,30 @@ impl Hosting {
     pub(crate) fn drop_topic(self: &Rc<Self>, topic: &Topic) -> Vec<RoleEvent> {
         self.refused.forget_topic(topic);
         self.metrics.topics.end(topic.id, &topic.name);
-        let keys = (0..topic.partition_count()).map(|index| PartitionKey {
-            topic: topic.id,
-            index,
-        });
-        let keys = keys.inspect(|key| self.give_up_copy(*key));
-        let events = keys.flat_map(|key| self.give_up(key)).collect();
+        let mut events = Vec::new();
+        for index in 0..topic.partition_count() {
+            let key = PartitionKey {
+                topic: topic.id,
+                index,
+            };
+            self.give_up_copy(key);
+            events.extend(self.remove_replica(key));
+        }
         for log in self.former.of_topic(topic.id) {
             self.drop_if_proven(log);
         }
         events
     }
 
-    /// Removes what is in lanes whose disks have failed.
+    /// Removes the replicas and copies in lanes whose disks have failed.
     pub(crate) fn leave_failed_lanes(self: &Rc<Self>) {
         let mut keys = Vec::new();
         for all in [&self.partitions, &self.copies.partitions] {
-            all.each(|key, it| keys.extend(self.lanes.has_failed(it.lane_number).then_some(key)));
+            all.each(|key, hosted| {
+                if self.lanes.has_failed(hosted.lane_number) {
+                    keys.push(key);
+                }
+            });
         }
         for key in keys {
             self.refresh(key.topic, key.index..key.index + 1);
@@ -469,7 +521,7 @@ impl Hosting {
     }
 
     /// Removes a replica if this core hosts it.
-    fn give_up(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
+    fn remove_replica(self: &Rc<Self>, key: PartitionKey) -> Vec<RoleEvent> {
         let Some(hosted) = self.partitions.0.borrow_mut().remove(&key) else {
             return Vec::new();
         };
@@ -481,36 +533,45 @@ impl Hosting {
         }
         self.marks.caching(key.topic, false);
         let role = hosted.role;
-        self.leave(key, *hosted);
+        self.retire_log(key, *hosted);
         RoleEvent::between(key, Some(role), None).collect()
     }
 
-    /// Frees the space of a log that is no longer hosted, as soon as that is safe.
-    fn leave(self: &Rc<Self>, key: PartitionKey, hosted: HostedPartition) {
-        let log = (key, hosted.lane_number);
-        self.former.keep(log, FormerReplica::of(hosted));
+    /// Makes a log that is no longer hosted a former replica, and deletes it as soon as that is
+    /// safe.
+    fn retire_log(self: &Rc<Self>, key: PartitionKey, hosted: HostedPartition) {
+        let log = LogInLane {
+            key,
+            lane: hosted.lane_number,
+        };
+        self.former.insert(log, FormerReplica::of(hosted));
         if !self.drop_if_proven(log) {
-            self.begin_judging(log);
+            self.drop_once_proven(log);
         }
     }
 
-    fn drop_if_proven(self: &Rc<Self>, (key, lane): LogInLane) -> bool {
-        let may_go = self.former.release((key, lane));
-        if may_go {
-            self.drop_partition(key, lane);
+    /// Deletes a former replica if there is proof that its records are not needed. Returns whether
+    /// there was.
+    fn drop_if_proven(self: &Rc<Self>, log: LogInLane) -> bool {
+        let is_removed = self.former.remove_if_deletable(log);
+        if is_removed {
+            self.drop_partition(log.key, log.lane);
         }
-        may_go
+        is_removed
     }
 
-    fn begin_judging(self: &Rc<Self>, log: LogInLane) {
+    /// Logs that a former replica stays, and starts the task that deletes such logs, unless that
+    /// runs. The task ends when none is left.
+    fn drop_once_proven(self: &Rc<Self>, log: LogInLane) {
         let partition = self.former.name_of(log);
         tracing::info!(
             partition,
             "a former replica stays until others have its records"
         );
-        if self.is_judging.replace(true) {
+        if self.is_checking_former.get() {
             return;
         }
+        self.is_checking_former.set(true);
         let hosting = Rc::clone(self);
         spawn(async move {
             while !hosting.former.all().is_empty() && !hosting.lifecycle.is_stopping() {
@@ -518,14 +579,15 @@ impl Hosting {
                     hosting.drop_if_proven(log);
                     yield_if_needed().await;
                 }
-                sleep(JUDGE_EVERY).await;
+                sleep(FORMER_CHECK_INTERVAL).await;
             }
-            hosting.is_judging.set(false);
+            hosting.is_checking_former.set(false);
         })
         .detach();
     }
 
-    /// Drops the copy of a move, which its replica or the topic's deletion makes needless.
+    /// Deletes the copy of a move. That needs no proof: the replica has the same records, or the
+    /// topic is deleted.
     pub(crate) fn give_up_copy(self: &Rc<Self>, key: PartitionKey) {
         if let Some(hosted) = self.take_copy(key) {
             self.drop_partition(key, hosted.lane_number);
@@ -538,7 +600,8 @@ impl Hosting {
         Some(hosted)
     }
 
-    /// Frees the space of a partition that has left a lane. If the lane fails, the next start does.
+    /// Deletes a partition's log from a lane, in the background. If the lane fails meanwhile, the
+    /// next start deletes the log.
     pub(crate) fn drop_partition(self: &Rc<Self>, key: PartitionKey, number: u16) {
         let Some(lane) = self.lanes.get(number).cloned() else {
             return;
@@ -557,6 +620,7 @@ impl Hosting {
                 return;
             }
             hosting.lanes.dropped(key, number);
+            // The partition may have been assigned to this lane again meanwhile.
             hosting.refresh(key.topic, key.index..key.index + 1);
         })
         .detach();
@@ -566,7 +630,8 @@ impl Hosting {
 /// Gives a partition its current role and replicas.
 fn assume_role(
     hosted: &mut HostedPartition,
-    (key, place): (PartitionKey, &PartitionPlace),
+    key: PartitionKey,
+    place: &PartitionPlace,
     role: Role,
     sources: &ReplicaSources,
 ) {
@@ -580,27 +645,28 @@ fn assume_role(
     if place.in_sync.contains(&sources.node()) {
         hosted.life.note_in_sync();
     }
-    let mut is_same = std::mem::replace(&mut hosted.role, role) == role;
-    if !is_same {
+    let mut is_same_role = hosted.role == role;
+    hosted.role = role;
+    if !is_same_role {
         hosted.partition.begin_epoch(role.epoch());
         hosted.waiters.wake_all();
     }
     if planted::on("count-positions-of-an-older-epoch") {
-        is_same |= hosted.is_led();
+        is_same_role |= hosted.is_led();
     }
     match &mut hosted.replicas {
-        ReplicaRole::Led(led) if is_same && place.replicas.len() > 1 => {
+        ReplicaRole::Led(led) if is_same_role && place.replicas.len() > 1 => {
             led.decided(place, sources.replica_counts(key));
         }
-        ReplicaRole::Followed(_) if is_same => {}
-        // A partition may also have got its first replicas, or lost its last.
+        ReplicaRole::Followed(_) if is_same_role => {}
+        // The role is new. Or the partition has got its first follower, or has lost its last.
         _ => hosted.set_replicas(sources.replica_role(key, role, place, &hosted.partition)),
     }
 }
 
 /// The state of a new or recovered partition. A recovered one continues from the state saved at the
 /// last flush and the batches since then.
-fn partition(
+fn build_partition(
     role: Role,
     place: &PartitionPlace,
     recovered: Option<RecoveredPartition>,
@@ -613,7 +679,7 @@ fn partition(
         producers.replay_header(&batch.header, batch.marker, wall_ms());
     }
     let LogEnds { start, end, .. } = found.ends;
-    // Replicas on other nodes may lack the last records.
+    // Replicas on other nodes may lack the last records, so none is known to be committed yet.
     let committed = if place.replicas.len() > 1 { start } else { end };
     let mut partition = Partition::copy(role.epoch(), (start, end), committed, producers);
     partition.aborted_are_stored(found.flushed_end);

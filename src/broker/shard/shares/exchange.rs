@@ -208,7 +208,7 @@ impl LedGroup {
             let count_end = Offset(next.0.saturating_add_unsigned(bytes_min as u64));
             if next < visible_end
                 && (is_old()
-                    || fetch.found(led.lane().bytes_between(
+                    || fetch.count_bytes(led.lane().bytes_between(
                         *key,
                         next,
                         visible_end.min(count_end),

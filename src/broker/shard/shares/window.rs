@@ -123,7 +123,7 @@ impl LedGroup {
                     BatchRead::Done(read) => read,
                     BatchRead::Slow(slow) => Box::pin(slow.finish(true)).await,
                 };
-                if reader.has_better(local, &read) {
+                if reader.falls_back_to_tier(local, &read) {
                     return Err(ErrorCode::OffsetNotAvailable);
                 }
                 (read, AbortedSource::Local(local))
