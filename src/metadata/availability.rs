@@ -187,8 +187,9 @@ fn cannot_give_up_slack(image: &Image, key: PartitionKey, place: &PartitionPlace
     reaches_no_follower || eligible::is_under_min_isr(image, key, place)
 }
 
-/// The place with a leader of better availability, or with the preferred leader. `None` if the
-/// present leader should stay. A replica that a reassignment no longer needs is not elected.
+/// Chooses a healthier leader for a partition, or else its preferred leader. Returns the new
+/// assignment of the partition, or `None` if the present leader should stay. A replica that a
+/// reassignment no longer needs is not elected.
 fn better_leader(
     image: &Image,
     topic: &Topic,
@@ -197,13 +198,16 @@ fn better_leader(
 ) -> Option<PartitionPlace> {
     let reassignment = image.reassignment(key.topic, key.index);
     let unneeded = reassignment.map_or_else(Vec::new, |it| it.unneeded(image, topic, place));
-    // A late request of the leader may have added a replica after its disk failed.
+    // The leader's own disk may have failed: a delayed change of the ISR can add a replica after
+    // the failure was handled.
     if image.replica_disk(place, place.leader) == DiskState::Failed {
         return place.without_lost_replica(place.leader, image);
     }
-    // A leader that has just restarted keeps its partitions, and a silent one loses them when it is
-    // fenced. A leader that a reassignment no longer needs hands over by itself. But a leader with
-    // broken links may be unable to compare logs, so a better connected node replaces it.
+    // Only a leader that serves is replaced here. One that has just restarted keeps its partitions,
+    // and a silent one loses them when it is fenced. A leader that a reassignment no longer needs
+    // hands over by itself.
+    // The exception is a new leader that cannot reach some nodes. It must compare its log with
+    // theirs before it serves, and would wait forever. So a better connected node replaces it.
     let is_cut_off = place.is_electing() && image.cut_off_from(place.leader).next().is_some();
     if !(image.is_led(place) || is_cut_off) || unneeded.contains(&place.leader) {
         return None;

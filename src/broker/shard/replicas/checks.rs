@@ -162,9 +162,11 @@ impl LogChecks {
         }
     }
 
-    /// Records a follower's description of its log, if that matters for the check. Returns whether
-    /// the follower must wait instead of replicating: this replica may not lead yet, or the
-    /// follower may have to lead in its place.
+    /// Records how far a follower's log goes. A new leader compares these logs with its own before
+    /// it serves, to find committed records that it lacks.
+    ///
+    /// Returns whether the follower must wait instead of replicating: this replica may not lead
+    /// yet, or the follower may have to lead in its place.
     pub(super) fn note_log_and_hold_back(
         &self,
         follower: FollowingNode,

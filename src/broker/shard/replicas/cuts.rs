@@ -176,7 +176,8 @@ impl LogCuts {
         .detach();
     }
 
-    /// Tries a job until it is done. Returns `false` if the partition has left its lane instead.
+    /// Truncates a replica's log, and retries until that succeeds. Returns `false` if the replica
+    /// was deleted or moved meanwhile.
     async fn run(&self, job: &CutJob) -> bool {
         while self.hosted(job).is_ok() {
             let result = self.attempt(job).await;

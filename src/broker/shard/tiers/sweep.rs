@@ -47,12 +47,13 @@ impl TierLeader {
         }
     }
 
-    /// Queues the orphans for deletion. Returns whether it has left unused files that a later
-    /// commit may still name.
+    /// Queues for deletion the partition's files in the store that its manifest does not name.
+    /// Returns whether it has left unused files that a later commit may still name.
     async fn delete_orphans(&self) -> Result<bool, TierFailure> {
         let log = &self.log;
         let bucket = &self.log.tiers.bucket;
         self.led()?;
+        // No manifest is committed yet, so the first one may name any file.
         if log.head().generation == 0 {
             return Ok(true);
         }

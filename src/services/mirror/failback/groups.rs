@@ -21,8 +21,8 @@ pub(crate) struct GroupBeyondCuts {
     pub(crate) cuts: Offsets,
 }
 
-/// The groups of one tenant that have committed an offset beyond one of `cuts`. The client must see
-/// the groups of that tenant.
+/// The groups of one tenant that have committed an offset beyond one of `cuts`, the offsets at which
+/// a failback truncates the partitions. The client must see the groups of that tenant.
 pub(crate) fn find_beyond_cuts(
     local: &mut Client,
     tenant: Option<&str>,
@@ -40,25 +40,28 @@ pub(crate) fn find_beyond_cuts(
         return Ok(found);
     }
     let mut groups = local.gather_groups()?.whole()?;
-    // A query has its position in its state, and is paused instead.
+    // A stored SQL query has its position in its state, and is paused instead.
     groups.retain(|group| {
         (has_only_offsets(&group.kind) || is_share_group(&group.kind)) && !is_query_state(&group.id)
     });
     for group in groups {
-        let mut back = cuts.clone();
+        let mut passed_cuts = cuts.clone();
         if is_share_group(&group.kind) {
             let topics = truncated_share_progress(local, &group.id, &cuts)?;
-            back.retain(|one, _| {
+            passed_cuts.retain(|one, _| {
                 topics
                     .get(&*one.topic)
                     .is_some_and(|it| it.partitions.contains_key(&one.index))
             });
         } else {
             let committed = local.committed_offsets(&group.id)?;
-            back.retain(|one, cut| committed.get(one).is_some_and(|offset| *offset > *cut));
+            passed_cuts.retain(|one, cut| committed.get(one).is_some_and(|offset| *offset > *cut));
         }
-        if !back.is_empty() {
-            found.push(GroupBeyondCuts { group, cuts: back });
+        if !passed_cuts.is_empty() {
+            found.push(GroupBeyondCuts {
+                group,
+                cuts: passed_cuts,
+            });
         }
     }
     Ok(found)

@@ -265,6 +265,7 @@ impl LinkFollower {
     }
 
     /// Copies the ACLs of one tenant. `topics` is what the link covers of the tenant's topics.
+    /// Returns notes for the operator about ACLs that were left out or kept.
     fn follow_acls_of(
         &mut self,
         view: &ClusterView,

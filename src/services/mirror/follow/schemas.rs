@@ -91,7 +91,8 @@ impl LinkFollower {
     }
 }
 
-/// The source's schemas topics that `topics` use, and whose local namesakes have other records.
+/// The schemas topics of the tenants of `topics` that cannot be mirrored, because a local topic of
+/// the same name already has records. The same schema id may then mean two schemas.
 pub(super) fn conflicting_registries<'t>(
     local: &mut Client,
     mirrors: &Mirrors,

@@ -58,7 +58,9 @@ fn decide_action(
 }
 
 impl Dispatcher {
-    /// Skips or stops each overtaken partition. One failure does not hold back the others.
+    /// Handles each partition whose source has deleted records that were not copied yet. A first
+    /// copy skips to the source's log start, and any other stops its topic. One failure does not
+    /// hold back the other partitions.
     pub(super) fn resolve_overtaken(&mut self) -> Result<()> {
         let topics = self.link.topics();
         let mut slots: Vec<_> = lock(&self.link.slots).values().cloned().collect();
