@@ -38,7 +38,7 @@ use crate::dispatch::{check_announced, dispatch};
 use crate::in_flight::{Charge, Claimant};
 use crate::response::Slices;
 use progress_deadline::{ProgressDeadline, READ_STEP_BYTES, WRITE_STEP_BYTES};
-use sending::{Answers, SendError, send};
+use sending::{Answers, STALL_PARTS, SendError, send};
 use socket::Socket;
 
 /// The buffer of an idle connection, which is all that it holds.
@@ -566,6 +566,16 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Socket, shared: Rc<Co
                 answer_bytes = bytes,
                 "a client that did not take its answers was cut: it took less than {WRITE_STEP_BYTES} bytes within limits.write_timeout_ms={}",
                 limit.as_millis()
+            );
+        }
+        if let Err(SendError::Stalled) = outcome {
+            let figures = &broker.shard.metrics().connections;
+            figures.refused(RefusalReason::SlowReader);
+            tracing::warn!(
+                client = %conn,
+                answer_bytes = bytes,
+                "a client that read nothing for {} ms was closed, because responses hold twice limits.fetch_bytes_per_core_max; lower its fetch.max.bytes, or add memory",
+                (limit / STALL_PARTS).as_millis()
             );
         }
         if outcome.is_err() {

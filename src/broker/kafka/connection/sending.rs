@@ -18,6 +18,11 @@ use crate::response::pinned_bytes_max;
 /// memory allocated, and a slow client should not hold that.
 const SLOW_AFTER: Duration = Duration::from_secs(1);
 
+/// While responses have exhausted the core's memory, a client that takes no byte for this part of
+/// the write timeout is closed: 2 s by default. Otherwise a few stalled clients would keep all
+/// consumers of large batches waiting.
+pub(super) const STALL_PARTS: u32 = 15;
+
 /// Sending more than this is long work. If the client reads fast, no write has to wait.
 const SENT_AT_ONCE: usize = 1 << 20;
 
@@ -34,6 +39,8 @@ pub(super) enum SendError {
         /// Bytes of the response that the kernel has taken or the client has received.
         sent: usize,
     },
+    /// The client reads nothing, and other clients need the memory of its response.
+    Stalled,
 }
 
 impl From<io::Error> for SendError {
@@ -150,9 +157,12 @@ async fn send_over_tcp(
     let mut left = limit / 2;
     let mut waited = Duration::ZERO;
     let mut compact = false;
+    // The count of moved bytes when it last changed, and the time of that.
+    let mut last_moved = 0;
+    let mut last_moved_at = began;
     let mut work = LongWork::default();
     while !written.all(&slices) {
-        let wait = if compact { left } else { left.min(SLOW_AFTER) };
+        let wait = left.min(SLOW_AFTER);
         match timeout(wait, stream.write(&slices, &mut written)).await {
             Ok(count) => sent += count?,
             Err(_) => waited += wait,
@@ -179,6 +189,14 @@ async fn send_over_tcp(
         if left.is_zero() {
             let sent = sent.saturating_sub(held);
             return Err(SendError::Slow { sent });
+        }
+        if moved != last_moved {
+            last_moved = moved;
+            last_moved_at = now();
+        } else if last_moved_at.elapsed() >= limit / STALL_PARTS
+            && answers.broker.responses.is_exhausted()
+        {
+            return Err(SendError::Stalled);
         }
     }
     Ok(())

@@ -152,3 +152,34 @@ fn clients_that_do_not_read_exhaust_the_responses_and_take_no_more() {
         assert!(bytes.is_ok_and(|bytes| bytes > LARGE_BYTES));
     });
 }
+
+#[test]
+fn stalled_clients_make_room_long_before_their_write_timeout() {
+    simulated(|_, address| async move {
+        let mut config = config();
+        config.limits.fetch_bytes_per_core_max = 1 << 20;
+        config.limits.write_timeout_ms = 1_500_000;
+        let write_timeout = Duration::from_millis(config.limits.write_timeout_ms);
+        config.storage.memtables_kept_bytes = Some(1 << 20);
+        let lanes = vec![lane_of_topic(&config).await];
+        let broker = accepting(shard(mesh_seeds(1).remove(0), lanes), config, address);
+        let producer = sent(address, large()).await;
+        assert_eq!(answered(&producer).await, ErrorCode::None);
+        let mut stalled = Vec::new();
+        while !broker.responses.is_exhausted() {
+            assert!(stalled.len() < CLIENTS, "they hold no memory");
+            stalled.push(sent(address, Buf::from(fetch().repeat(100))).await);
+            sleep(Duration::from_secs(1)).await;
+        }
+        let healthy = Stream::connect(address).await.unwrap();
+        let served = async {
+            loop {
+                healthy.write_all(&[Buf::from(fetch())]).await.unwrap();
+                if fetched_bytes(&healthy).await > LARGE_BYTES {
+                    break;
+                }
+            }
+        };
+        assert!(timeout(write_timeout / 5, served).await.is_ok());
+    });
+}
