@@ -389,6 +389,27 @@ fn bombs_are_refused_where_they_are_opened_and_stored_where_they_are_not() {
 }
 
 #[test]
+fn a_time_is_found_in_a_batch_that_compresses_very_well() {
+    const TIME_MS: i64 = 4_000_000_000_000;
+    let home = tempfile::tempdir().unwrap();
+    let broker = Broker::start(home.path(), &[]);
+    let mut wire = Wire::connect(broker.core);
+    let settings = [("message.timestamp.after.max.ms", "9223372036854775807")];
+    create(&mut wire, "plain", &settings);
+    let zeros = vec![0; 9 << 20];
+    let mut builder = BatchBuilder::new(Codec::Zstd);
+    for timestamp in [TIME_MS, TIME_MS + 1] {
+        builder.push(&NewRecord {
+            timestamp,
+            value: Some(&zeros),
+            ..NewRecord::default()
+        });
+    }
+    assert_eq!(send(&mut wire, "plain", &builder.build(), PRODUCE).code, 0);
+    assert_eq!(offset_of(&mut wire, "plain", TIME_MS + 1), 1);
+}
+
+#[test]
 fn records_go_by_age_as_often_as_is_set_and_by_size_soon() {
     // Proves that records from 2023 are deleted soon if retention.ms is checked often. With the
     // default interval, which is Kafka's, they are still there after retention.bytes has been

@@ -221,7 +221,11 @@ impl Lane {
         if let Some(turn) = &turn {
             turn.first().await;
         }
-        let limits = DecompressLimits::default();
+        // A topic stores most batches unread, however well they compress. Only the size is limited.
+        let limits = DecompressLimits {
+            ratio_max: usize::MAX,
+            ..DecompressLimits::default()
+        };
         let mut search = TimestampSearch::new(&batch, from, timestamp, limits)?;
         while search.step()? == Progress::More {
             yield_if_needed().await;
