@@ -74,6 +74,11 @@ pub fn memlock_bytes() -> u64 {
     limit(libc::RLIMIT_MEMLOCK)
 }
 
+/// The largest file that this process may write; `u64::MAX` for no limit.
+pub fn file_bytes_max() -> u64 {
+    limit(libc::RLIMIT_FSIZE)
+}
+
 /// The number of file descriptors that this process may have open.
 pub fn open_files() -> u64 {
     limit(libc::RLIMIT_NOFILE)

@@ -8,19 +8,22 @@ mod host;
 use std::net::{TcpListener, UdpSocket};
 use std::path::Path;
 
-use streambus_broker_config::{CorePlan, LoadedConfig, executor_count, wanted_backend};
+use streambus_broker_config::{
+    CorePlan, LoadedConfig, executor_count, node_memory_bytes, wanted_backend,
+};
 use streambus_broker_control::founding::has_raft_id;
 use streambus_broker_control::log::MetadataLog;
 use streambus_shards::probe::UringRefused;
-use streambus_shards::{Backend, choose_backend, probe};
+use streambus_shards::{Backend, choose_backend, memory_bytes, probe};
 
 use streambus_security::NodeSecurity;
 use streambus_security::advice::{self, Risk, Severity};
 use streambus_settings::Config;
+use streambus_settings::memory::MemoryBudget;
 use streambus_settings::node::{Advertise, ListenerConfig};
 use streambus_telemetry::os_reason;
 
-use crate::node::{METADATA_DIR, check_open_files, refuse_in_use, take_listeners};
+use crate::node::{METADATA_DIR, check_open_files, new_lanes, refuse_in_use, take_listeners};
 
 pub use host::host;
 
@@ -105,6 +108,8 @@ pub fn run(config: &Config, cores: usize) -> Vec<Finding> {
     findings.extend(io_uring(wanted, refusal));
     // As a start does, before it counts them.
     findings.push(open_files(config, cores, probe::raise_open_files()));
+    findings.extend(file_size(config, probe::file_bytes_max()));
+    findings.extend(budget(config, cores));
     findings.extend(data::directories(config, cores, allowed));
     findings.extend(addresses(config, cores));
     findings
@@ -116,19 +121,18 @@ fn addresses(config: &Config, cores: usize) -> Vec<Finding> {
         return Vec::new();
     }
     let mut refusals = Vec::new();
-    // These stay bound meanwhile, to notice two settings that name the same port.
-    let _kafka = take_listeners(config, cores).map_err(|error| refusals.push(error.to_string()));
-    let mut bound = Vec::new();
+    refusals.extend(
+        take_listeners(config, cores)
+            .err()
+            .map(|error| error.to_string()),
+    );
     let admin = config.admin.enabled.then_some(&config.admin.address);
     let registry = config.registry.address.as_ref();
     for (setting, address) in [("admin.address", admin), ("registry.address", registry)] {
         let Some(address) = address else { continue };
-        match TcpListener::bind(address) {
-            Ok(listener) => bound.push(listener),
-            Err(error) => refusals.push(format!(
-                "cannot listen on {setting}={address}: {}",
-                os_reason(&error)
-            )),
+        if let Err(error) = TcpListener::bind(address) {
+            let reason = os_reason(&error);
+            refusals.push(format!("cannot listen on {setting}={address}: {reason}"));
         }
     }
     let failed = (
@@ -137,6 +141,34 @@ fn addresses(config: &Config, cores: usize) -> Vec<Finding> {
     );
     let finding = |refusal| Finding::new("listener", refusal, Some(failed));
     refusals.into_iter().map(finding).collect()
+}
+
+/// Fails if the process may not write a whole log file.
+fn file_size(config: &Config, limit_bytes: u64) -> Option<Finding> {
+    let needed_bytes = config.storage.wal_file_bytes;
+    let found = format!("files may have {limit_bytes} bytes, and a log file has {needed_bytes}");
+    let remedy = "raise it: `ulimit -f unlimited` or LimitFSIZE=infinity";
+    (limit_bytes < needed_bytes)
+        .then(|| Finding::new("file size", found, Some((Verdict::Fail, remedy))))
+}
+
+/// Warns if the settings allow more than the memory, as a start does.
+fn budget(config: &Config, cores: usize) -> Option<Finding> {
+    let divided_bytes = node_memory_bytes(&config.node);
+    let lanes = u16::try_from(new_lanes(config, cores)).unwrap_or(u16::MAX);
+    let budget = MemoryBudget::divide(&mut config.clone(), divided_bytes, cores, lanes);
+    // `node.memory_bytes` may name more than the machine has. 0 means that this is unknown.
+    let present_bytes = divided_bytes.min(memory_bytes());
+    let allowed_bytes = budget.total_bytes() as u64;
+    let found = format!(
+        "the settings allow {} MiB, and the node has {} MiB",
+        allowed_bytes >> 20,
+        present_bytes >> 20
+    );
+    let remedy = "the kernel may end the node under load: lower node.memory_bytes, node.cores or the sizes in [storage], [tiering] and [limits], or add memory";
+    (1..allowed_bytes)
+        .contains(&present_bytes)
+        .then(|| Finding::new("budget", found, Some((Verdict::Warn, remedy))))
 }
 
 /// What limits the CPUs and the memory of a node, and whether its cores fit into that.
@@ -410,6 +442,15 @@ mod tests {
                 "{finding:?}"
             );
         }
+    }
+
+    #[test]
+    fn a_limit_below_the_size_of_a_log_file_fails() {
+        let config = Config::default();
+        let needed_bytes = config.storage.wal_file_bytes;
+        assert_eq!(file_size(&config, needed_bytes), None);
+        let finding = file_size(&config, needed_bytes - 1);
+        assert_eq!(finding.map(|it| it.verdict), Some(Verdict::Fail));
     }
 
     #[test]

@@ -59,6 +59,10 @@ fn directories_that_a_start_refuses_fail() {
     };
     fs::create_dir(site.path("a")).unwrap();
     assert_both_refuse(&site, node("@b,@a"), "b: it does not exist");
+    std::os::unix::fs::symlink(site.path("nothing"), site.path("link")).unwrap();
+    let mut through_link = site.node_command(None, 0, "node.cores=1");
+    through_link.env("STREAMBUS_DATA__DIR", site.path("link"));
+    assert_both_refuse(&site, through_link, "link to nothing");
     fs::create_dir(site.path("b")).unwrap();
     assert_both_accept(&site, node("@a,@b"));
     assert_both_refuse(&site, node("@b,@a"), "is a further disk");
@@ -79,6 +83,46 @@ fn a_busy_port_fails_unless_the_node_itself_has_it() {
     let broker = site.launch(0, node());
     assert_eq!(findings(&site, &node(), "fail"), [""; 0]);
     broker.stop();
+}
+
+#[test]
+fn two_settings_with_one_port_fail() {
+    let site = Site::new(PROGRAM);
+    let addresses = site.addresses(0);
+    for (settings, expected) in [
+        (
+            format!("admin.address={}", addresses.node),
+            ".port and admin.address",
+        ),
+        (
+            format!("cluster.address={}", addresses.admin),
+            "cluster.address and admin.address",
+        ),
+    ] {
+        let node = site.node_command(None, 0, &format!("node.cores=1 {settings}"));
+        assert_both_refuse(&site, node, expected);
+    }
+}
+
+#[test]
+fn settings_that_exceed_the_memory_are_named() {
+    let site = Site::new(PROGRAM);
+    for (settings, is_named) in [
+        ("node.memory_bytes=256MiB", false),
+        ("node.memory_bytes=256MiB data.lanes=16", true),
+        (
+            "node.memory_bytes=256MiB limits.in_flight_bytes_per_core_max=1GiB",
+            true,
+        ),
+    ] {
+        let node = site.node_command(None, 0, &format!("node.cores=1 {settings}"));
+        let warnings = findings(&site, &node, "warn").concat();
+        assert_eq!(
+            warnings.contains("the settings allow"),
+            is_named,
+            "{settings}: {warnings}"
+        );
+    }
 }
 
 #[test]

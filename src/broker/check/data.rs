@@ -35,6 +35,12 @@ pub(super) fn directories(config: &Config, cores: usize, may_write: bool) -> Vec
             let absent = refuse_absent(&config.data, directory).err();
             findings.extend(absent.as_ref().map(NodeError::to_string).map(refused));
         }
+        if let Some(link) = directory.ancestors().find(|path| is_dangling(path)) {
+            findings.push(refused(format!(
+                "{} is a symbolic link to nothing",
+                link.display()
+            )));
+        }
         let holder = existing(directory);
         findings.push(file_system(&holder));
         if is_new_node {
@@ -46,6 +52,11 @@ pub(super) fn directories(config: &Config, cores: usize, may_write: bool) -> Vec
         }
     }
     findings
+}
+
+/// A start cannot create a directory in the place of such a link.
+fn is_dangling(path: &Path) -> bool {
+    path.is_symlink() && !path.exists()
 }
 
 /// The directory, or the nearest one above it that exists: a check makes none.

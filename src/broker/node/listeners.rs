@@ -78,12 +78,62 @@ pub fn take_listeners(config: &Config, cores: usize) -> Result<TakenAddresses, N
     let listeners = config.listeners.iter();
     let clients = listeners.map(|(name, listener)| take_addresses(name, listener, cores));
     let cluster = config.cluster.address.as_deref();
-    Ok(TakenAddresses {
+    let taken = TakenAddresses {
         clients: clients.collect::<Result<_, _>>()?,
         cluster: cluster
             .map(|address| take_cluster(address, &config.cluster, cores))
             .transpose()?,
-    })
+    };
+    refuse_shared_ports(config, &taken)?;
+    Ok(taken)
+}
+
+/// Refuses two settings that name the same port. Linux lets both bind it, and refuses only the
+/// second one that listens, when the node has already written its files.
+fn refuse_shared_ports(config: &Config, taken: &TakenAddresses) -> Result<(), NodeError> {
+    let mut ports: Vec<(String, SocketAddr)> = Vec::new();
+    for listener in &taken.clients {
+        let name = &listener.name;
+        ports.push((format!("listeners.{name}.port"), listener.address));
+        for port in &listener.core_ports {
+            let address = SocketAddr::new(listener.address.ip(), *port);
+            ports.push((format!("listeners.{name}.core_port_first"), address));
+        }
+    }
+    let cluster = taken.cluster.as_ref();
+    let admin = config.admin.enabled.then_some(&config.admin.address);
+    let registry = config.registry.address.as_ref();
+    let others = [
+        (
+            "cluster.address",
+            cluster.and_then(|it| it.shared.local_addr().ok()),
+        ),
+        ("admin.address", admin.and_then(|text| text.parse().ok())),
+        (
+            "registry.address",
+            registry.and_then(|text| text.parse().ok()),
+        ),
+    ];
+    for (setting, address) in others {
+        ports.extend(address.map(|address| (setting.to_owned(), address)));
+    }
+    for (position, (setting, address)) in ports.iter().enumerate() {
+        let mut earlier = ports[..position].iter();
+        if let Some((other, _)) = earlier.find(|(_, other)| overlap(*address, *other)) {
+            return Err(NodeError::Machine(format!(
+                "{other} and {setting} both lead to port {}; give each its own port",
+                address.port()
+            )));
+        }
+    }
+    Ok(())
+}
+
+/// Whether only one of two sockets can listen. Port 0 lets the kernel choose a free one.
+fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
+    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
+    let shares_host = one.ip() == other.ip() || (has_wildcard && one.is_ipv4() == other.is_ipv4());
+    one.port() != 0 && one.port() == other.port() && shares_host
 }
 
 /// Binds the addresses for other nodes.
