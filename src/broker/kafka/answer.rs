@@ -9,7 +9,7 @@ use super::response::Slices;
 pub(crate) type ResponseFuture = Pin<Box<dyn Future<Output = Result<Slices, CloseReason>>>>;
 
 /// The result of a request. Responses are sent in the order of their requests.
-pub(crate) enum Answer {
+pub enum Answer {
     /// No response, and nothing left to do.
     Nothing,
     /// No response, but work that must finish even if the client disconnects. An error closes the

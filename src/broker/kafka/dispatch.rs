@@ -88,26 +88,23 @@ async fn charge_waiting<'a, R: Request<'a>>(
     Ok(Some(reply_to.clone().with(&refused)?))
 }
 
-/// Decodes a request of a share session.
-async fn begin_share(
+/// Decodes a request of a share session, and charges its entries.
+async fn read_share_request(
     broker: &Rc<Broker>,
-    call: Call,
-    body: Body,
-    reply_to: ReplyTo,
+    call: &Call,
+    body: &Body,
+    api: ApiKey,
     charge: &mut Charge,
-) -> Result<Answer, CloseReason> {
-    let request = if reply_to.api == ApiKey::ShareFetch {
-        let (request, entries) = body.read(&call)?;
-        charge_entries(broker, &call, charge, entries).await;
-        share_fetch::ShareRequest::of_fetch(&call, &request).await
+) -> Result<share_fetch::ShareRequest, CloseReason> {
+    if api == ApiKey::ShareFetch {
+        let (request, entries) = body.read(call)?;
+        charge_entries(broker, call, charge, entries).await;
+        Ok(share_fetch::ShareRequest::of_fetch(call, &request).await)
     } else {
-        let (request, entries) = body.read(&call)?;
-        charge_entries(broker, &call, charge, entries).await;
-        share_fetch::ShareRequest::of_acknowledge(&request).await
-    };
-    Ok(Answer::Later(Box::pin(async move {
-        share_fetch::serve(&call, request, reply_to).await
-    })))
+        let (request, entries) = body.read(call)?;
+        charge_entries(broker, call, charge, entries).await;
+        Ok(share_fetch::ShareRequest::of_acknowledge(&request).await)
+    }
 }
 
 /// The longest header of a request. Its client id may take 32 KiB.
@@ -232,11 +229,17 @@ pub(crate) async fn dispatch(
         Handler::Fetch => {
             let (request, entries) = body.read(&call)?;
             charge_entries(broker, &call, charge, entries).await;
-            let wish = fetch::OwnedFetch::new(&call, &request).await;
-            let fetched = async move { fetch::fetch(&call, wish, reply_to).await };
+            let limits = &broker.config.limits;
+            let request = fetch::OwnedFetch::new(&request, version, &call.conn, limits).await;
+            let fetched = async move { fetch::fetch(&call, request, reply_to).await };
             Ok(Answer::Later(Box::pin(fetched)))
         }
-        Handler::Share => Box::pin(begin_share(broker, call, body, reply_to, charge)).await,
+        Handler::Share => {
+            let request =
+                Box::pin(read_share_request(broker, &call, &body, row.api, charge)).await?;
+            let served = async move { share_fetch::serve(&call, request, reply_to).await };
+            Ok(Answer::Later(Box::pin(served)))
+        }
         Handler::AtOnce(respond) | Handler::InTurn(respond) => {
             if let Some(refused) = charge_unread(broker, &call, &body, &reply_to, charge).await? {
                 return Ok(Answer::Now(refused));

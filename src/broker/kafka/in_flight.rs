@@ -233,7 +233,7 @@ impl InFlight {
 
 /// Bytes that are counted until this is dropped.
 #[derive(Debug)]
-pub(crate) struct Charge {
+pub struct Charge {
     owner: Rc<InFlight>,
     bytes: usize,
     /// The part of the bytes that is for entries.

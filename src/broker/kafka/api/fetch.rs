@@ -24,6 +24,7 @@ use streambus_proto::wire::{Array, ArrayBuilder, Records};
 use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::tiers::ReaderId;
+use streambus_settings::limits::LimitsConfig;
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, now, timeout};
 use streambus_storage::PartitionKey;
@@ -34,13 +35,15 @@ use crate::access::{Operation, ResourceName};
 use crate::call::Call;
 use crate::call::topics::partition;
 use crate::close_reason::CloseReason;
+use crate::conn::Conn;
 use crate::fetch_sessions::{LastResponse, Plan, SessionRequest};
 use crate::host::Host;
 use crate::read_position::ReadPosition;
 use crate::request_memory::Steps;
 use crate::response::{ReplyTo, Slices, pinned_bytes_max};
+use crate::response_memory::ResponseMemory;
 use scope::FetchScope;
-use wait::{PartitionRead, Readiness, judge};
+use wait::{PartitionRead, Readiness, check_readiness};
 
 /// The first version that names the leader of a partition that is led elsewhere.
 const LEADERS_FROM: i16 = 16;
@@ -56,7 +59,7 @@ pub(super) const PARKED_PARTITIONS_EACH: usize = 10;
 
 /// The fields of a request other than its partitions.
 struct FetchOptions {
-    wait: Duration,
+    max_wait: Duration,
     bytes_min: usize,
     bytes_max: usize,
     isolation: Isolation,
@@ -70,6 +73,7 @@ struct FetchOptions {
 }
 
 impl FetchOptions {
+    /// The replica that serves this consumer.
     fn replica(&self, call: &Call, key: PartitionKey) -> ReadFrom {
         if self.reads_any_replica {
             return ReadFrom::Here;
@@ -77,24 +81,13 @@ impl FetchOptions {
         call.closest_replica(key, &self.rack)
     }
 
-    /// The wait for any committed record after those that a read has seen.
-    fn next_record(&self, call: &Call, key: PartitionKey, seen: &ReadOutcome) -> AwaitItem {
-        AwaitItem {
-            key,
-            seen: Offset(seen.high_watermark),
-            isolation: Isolation::ReadUncommitted,
-            bytes_max: 1,
-            replica: self.replica(call, key),
-            download: None,
-        }
-    }
-
     /// The wait for more than a read has found.
     fn more_records(
         &self,
-        call: &Call,
         key: PartitionKey,
-        (wanted, seen): (&ReadPosition, &ReadOutcome),
+        replica: ReadFrom,
+        wanted: &ReadPosition,
+        seen: &ReadOutcome,
     ) -> AwaitItem {
         AwaitItem {
             key,
@@ -103,48 +96,41 @@ impl FetchOptions {
                 Isolation::ReadCommitted => seen.last_stable_offset,
             }),
             isolation: self.isolation,
-            bytes_max: found((wanted, seen)).bytes_left(),
-            replica: self.replica(call, key),
+            bytes_max: partition_read(wanted, seen).bytes_left(),
+            replica,
             download: seen
                 .is_downloading()
                 .then_some((Offset(wanted.fetch_offset), self.reader)),
         }
     }
-
-    /// The longest wait and the fewest bytes. An empty response would look like the end of the log,
-    /// so a fetch waits for a download even if it waits for nothing else.
-    fn patience(&self, call: &Call, outcomes: &[ReadOutcome]) -> (Duration, usize) {
-        if outcomes.iter().all(|it| it.records.is_empty())
-            && outcomes.iter().any(ReadOutcome::is_downloading)
-        {
-            return (self.wait.max(call.download_wait()), 1);
-        }
-        (self.wait, self.bytes_min)
-    }
 }
 
 /// A decoded fetch request that no longer refers to its frame.
-pub(crate) struct OwnedFetch {
-    asked: FetchOptions,
+pub struct OwnedFetch {
+    options: FetchOptions,
     session: SessionRequest,
 }
 
 impl OwnedFetch {
     /// Copies the request out of its frame, with the broker's limits applied.
-    pub(crate) async fn new(call: &Call, request: &FetchRequest<'_>) -> OwnedFetch {
-        let limits = &call.config().limits;
+    pub(crate) async fn new(
+        request: &FetchRequest<'_>,
+        version: i16,
+        conn: &Conn,
+        limits: &LimitsConfig,
+    ) -> OwnedFetch {
         let number = |value: i32| usize::try_from(value).unwrap_or(0);
         let wait_ms = u64::try_from(request.max_wait_ms)
             .unwrap_or(0)
             .min(limits.fetch_wait_max_ms);
-        let asked = FetchOptions {
-            wait: Duration::from_millis(wait_ms),
+        let options = FetchOptions {
+            max_wait: Duration::from_millis(wait_ms),
             rack: (&*request.rack_id).into(),
             // The id has moved to the second field in version 15.
             reads_any_replica: [request.replica_id, request.replica_state.replica_id]
                 .contains(&DEBUGGING_REPLICA),
             is_follower: request.replica_id.max(request.replica_state.replica_id) >= 0,
-            reader: ReaderId(call.conn.key().0),
+            reader: ReaderId(conn.key().0),
             bytes_min: number(request.min_bytes),
             bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
             isolation: match request.isolation_level {
@@ -152,15 +138,18 @@ impl OwnedFetch {
                 _ => Isolation::ReadCommitted,
             },
         };
-        let session = named::session_request(request, call.version).await;
-        OwnedFetch { asked, session }
+        let session = named::session_request(request, version).await;
+        OwnedFetch { options, session }
     }
 }
 
 /// Reads, waits if there is not enough to return, and responds.
-pub(crate) async fn fetch(
+///
+/// # Errors
+/// If the response cannot be encoded.
+pub async fn fetch(
     call: &Call,
-    wish: OwnedFetch,
+    request: OwnedFetch,
     mut reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     call.earlier_fetches_paid().await;
@@ -168,11 +157,11 @@ pub(crate) async fn fetch(
     if let Some(trace) = &mut reply_to.trace {
         trace.begin_turn(began);
     }
-    let OwnedFetch { asked, session } = wish;
+    let OwnedFetch { options, session } = request;
     let owner = &call.conn.principal;
     let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
     let mut scope = match planned {
-        Ok(plan) => FetchScope::new(call, plan),
+        Ok(plan) => FetchScope::new(plan, &call.conn, call.sessions(), call.metadata_index()),
         Err(code) => {
             let refused = FetchResponse {
                 error_code: code.into(),
@@ -185,7 +174,7 @@ pub(crate) async fn fetch(
     let parse = began.elapsed();
     let mut waited = Duration::ZERO;
     figures.parse_ns.record(nanos(parse));
-    let (keys, mut outcomes) = read_enough(call, &mut scope, &asked, &mut waited).await;
+    let (keys, mut outcomes) = read_enough(call, &mut scope, &options, &mut waited).await;
     for outcome in &mut outcomes {
         if outcome.error == ErrorCode::OffsetNotAvailable {
             // All clients know this code, look for the leader, and ask again.
@@ -202,15 +191,15 @@ pub(crate) async fn fetch(
             let read = found.since(began).saturating_sub(parse + waited);
             span.stages = vec![("parse", parse), ("wait", waited), ("read", read)];
             span.number("kafka.response.bytes", bytes);
-            describe(span, call, &scope.plan.wanted, asked.isolation);
+            describe(span, call, &scope.plan.wanted, options.isolation);
         }
     }
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes));
-    let plan = scope.finish(call, &asked, &keys, &outcomes).await;
+    let plan = scope.finish(call, &options, &keys, &outcomes).await;
     count_by_topic(call, &plan.wanted, &outcomes).await;
-    let slices = answer(call, &plan, outcomes, asked.isolation, reply_to).await;
+    let slices = encode_response(call, &plan, outcomes, options.isolation, reply_to).await;
     figures.respond_ns.record(nanos(found.elapsed()));
     figures.total_ns.record(nanos(began.elapsed()));
     slices
@@ -254,7 +243,7 @@ async fn count_by_topic(call: &Call, wanted: &[ReadPosition], outcomes: &[ReadOu
 async fn read_enough(
     call: &Call,
     scope: &mut FetchScope,
-    asked: &FetchOptions,
+    options: &FetchOptions,
     idle: &mut Duration,
 ) -> (Keys, Vec<ReadOutcome>) {
     let began = now();
@@ -262,15 +251,34 @@ async fn read_enough(
     let figures = &call.metrics().fetch;
     loop {
         // Later requests of this connection hold room that other connections may wait for.
-        let (crowded, wait_max) = call.in_flight().crowded();
+        let (crowded, crowded_wait_max) = call.in_flight().crowded();
         let crowded = either(crowded, call.rights_changed());
-        scope.refresh(call);
+        scope.refresh(call.sessions(), call.metadata_index());
         let wanted = &scope.plan.wanted;
-        let (keys, mut items) = reads(call, wanted, asked).await;
-        let (bytes_max, is_exhausted) = room::limit_reads(call, &mut items, asked.bytes_max);
+        let (keys, mut items) = resolve_reads(call, wanted, options).await;
+        let responses = call.responses();
+        let room::ReadLimit {
+            bytes_max,
+            is_exhausted,
+        } = room::limit_reads(
+            responses,
+            call.fetch_bytes_max(),
+            options.bytes_max,
+            &mut items,
+        );
         let outcomes = read_once(call, &keys, items, bytes_max).await;
         if is_exhausted && room::is_lacking(&outcomes) {
-            if Box::pin(room::wait(call, asked.wait, began, idle)).await {
+            let is_draining = || call.is_draining();
+            let in_flight = call.in_flight();
+            let room = room::wait(
+                responses,
+                in_flight,
+                is_draining,
+                options.max_wait,
+                began,
+                idle,
+            );
+            if Box::pin(room).await {
                 continue;
             }
             return (keys, outcomes);
@@ -279,29 +287,41 @@ async fn read_enough(
         let failed = outcomes
             .iter()
             .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
-        let (wait, bytes_min) = asked.patience(call, &outcomes);
-        let left = (began + wait.min(wait_max)).since(now());
+        let mut max_wait = options.max_wait;
+        let mut bytes_min = options.bytes_min;
+        if needs_download(&outcomes) {
+            // An empty response would look like the end of the log, so a fetch waits for a download
+            // even if it waits for nothing else.
+            max_wait = max_wait.max(call.download_wait());
+            bytes_min = 1;
+        }
+        let left = (began + max_wait.min(crowded_wait_max)).since(now());
         let full =
             call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
         let is_empty = wanted.is_empty() && !scope.is_narrow();
-        let found = wanted.iter().zip(&outcomes).map(found);
-        let may_wait = !(failed || is_empty || left.is_zero() || full || call.is_draining());
+        let found = wanted.iter().zip(&outcomes);
+        let found = found.map(|(wanted, outcome)| partition_read(wanted, outcome));
+        let can_park = !(failed || is_empty || left.is_zero() || full || call.is_draining());
         // The quiet partitions may still bring what is missing.
         let skipped = scope.is_narrow().then_some(PartitionRead {
             bytes: 0,
             bytes_max,
             end: ReadEnd::NoMore,
         });
-        let readiness = may_wait.then(|| judge(bytes_min, bytes_max, found.chain(skipped)));
+        let readiness =
+            can_park.then(|| check_readiness(bytes_min, bytes_max, found.chain(skipped)));
         let Some(Readiness::Wait { missing }) = readiness else {
             if scope.is_narrow() && outcomes.iter().all(|it| it.records.is_empty()) {
-                scope.widen(call);
+                scope.widen(call.sessions());
                 continue;
             }
             return (keys, outcomes);
         };
         let waits = keys.into_iter().zip(wanted.iter().zip(&outcomes));
-        let waits = waits.filter_map(|(key, read)| Some(asked.more_records(call, key.ok()?, read)));
+        let waits = waits.filter_map(|(key, (wanted, outcome))| {
+            let key = key.ok()?;
+            Some(options.more_records(key, options.replica(call, key), wanted, outcome))
+        });
         let waits = waits.collect();
         // A waiting fetch holds no records.
         drop(outcomes);
@@ -318,7 +338,7 @@ async fn read_enough(
         figures.wait_ns.record(nanos(wait));
         *idle += wait;
         if call.is_draining() {
-            scope.widen(call);
+            scope.widen(call.sessions());
             let code = ErrorCode::NotLeaderOrFollower;
             let refused = |_| (Err(code), ReadOutcome::failed(code));
             return scope.plan.wanted.iter().map(refused).unzip();
@@ -369,14 +389,18 @@ fn ends_the_wait(outcome: &ReadOutcome) -> bool {
     !may_wait || outcome.closer.is_some()
 }
 
-/// The size limit of the next response. A quota may lower it.
-pub(super) fn answer_bytes_max(call: &Call) -> usize {
-    call.responses()
-        .next_bytes_max()
-        .min(call.fetch_bytes_max())
+/// Whether the reads have no records, and some wait for a download from the object store.
+fn needs_download(outcomes: &[ReadOutcome]) -> bool {
+    outcomes.iter().all(|it| it.records.is_empty())
+        && outcomes.iter().any(ReadOutcome::is_downloading)
 }
 
-fn found((wanted, outcome): (&ReadPosition, &ReadOutcome)) -> PartitionRead {
+/// The size limit of the next response: what the core has room for and the client's quota allows.
+pub(super) fn response_bytes_max(responses: &ResponseMemory, quota_bytes_max: usize) -> usize {
+    responses.next_bytes_max().min(quota_bytes_max)
+}
+
+fn partition_read(wanted: &ReadPosition, outcome: &ReadOutcome) -> PartitionRead {
     PartitionRead {
         bytes: outcome.bytes(),
         bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
@@ -407,15 +431,15 @@ impl Drop for Tally<'_> {
 type Keys = Vec<Result<PartitionKey, ErrorCode>>;
 
 /// The keys of the requested partitions, and a read for each that exists.
-async fn reads(
+async fn resolve_reads(
     call: &Call,
     wanted: &[ReadPosition],
-    asked: &FetchOptions,
+    options: &FetchOptions,
 ) -> (Keys, Vec<ReadItem>) {
     let mut keys = Keys::with_capacity(wanted.len());
     let mut items = Vec::new();
     let mut steps = Steps::default();
-    let is_denied = asked.is_follower
+    let is_denied = options.is_follower
         && call
             .authorize(Operation::ClusterAction, ResourceName::Cluster)
             .is_err();
@@ -433,9 +457,9 @@ async fn reads(
                 from: wanted.fetch_offset,
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
-                isolation: asked.isolation,
-                replica: asked.replica(call, key),
-                reader: asked.reader,
+                isolation: options.isolation,
+                replica: options.replica(call, key),
+                reader: options.reader,
                 current_leader_epoch: wanted.current_leader_epoch,
             });
         }
@@ -465,18 +489,20 @@ fn aborted_transactions(
 }
 
 /// A topic of the response, and the records to insert into it.
-type TopicPart<'a> = (
-    &'a TopicRef,
-    ArrayBuilder<PartitionData<'static>>,
-    Vec<Vec<Buf>>,
-);
+struct TopicPart<'a> {
+    topic: &'a TopicRef,
+    partitions: ArrayBuilder<PartitionData<'static>>,
+    /// The batches of each partition that has some, in the order of `partitions`.
+    records: Vec<Vec<Buf>>,
+}
 
 /// The leader of a partition that is led elsewhere (KIP-951).
-fn leader(
+fn current_leader(
     leaders: &mut Leaders<'_, impl Host>,
     version: i16,
     error: ErrorCode,
-    (topic, index): (&TopicRef, i32),
+    topic: &TopicRef,
+    index: i32,
 ) -> LeaderIdAndEpoch {
     let is_included = version >= LEADERS_FROM;
     let found = is_included.then(|| leaders.after(error, topic.into(), index));
@@ -488,7 +514,7 @@ fn leader(
 }
 
 /// Where these leaders are.
-fn endpoints(leaders: &Leaders<'_, impl Host>) -> Array<'static, NodeEndpoint<'static>> {
+fn leader_endpoints(leaders: &Leaders<'_, impl Host>) -> Array<'static, NodeEndpoint<'static>> {
     let addresses = leaders.addresses().into_iter();
     let endpoints = addresses.map(|broker| NodeEndpoint {
         node_id: broker.id.0,
@@ -500,7 +526,7 @@ fn endpoints(leaders: &Leaders<'_, impl Host>) -> Array<'static, NodeEndpoint<'s
 }
 
 /// The response, with the stored records inserted.
-async fn answer(
+async fn encode_response(
     call: &Call,
     plan: &Plan,
     outcomes: Vec<ReadOutcome>,
@@ -527,13 +553,17 @@ async fn answer(
         }
         let place = *places.entry(&wanted.topic).or_insert_with(|| {
             let partitions = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
-            topics.push((&wanted.topic, partitions, Vec::new()));
+            topics.push(TopicPart {
+                topic: &wanted.topic,
+                partitions,
+                records: Vec::new(),
+            });
             topics.len() - 1
         });
         let topic = &wanted.topic;
         let index = wanted.index;
-        topics[place].1.push(PartitionData {
-            current_leader: leader(&mut leaders, call.version, outcome.error, (topic, index)),
+        topics[place].partitions.push(PartitionData {
+            current_leader: current_leader(&mut leaders, call.version, outcome.error, topic, index),
             partition_index: wanted.index,
             error_code: outcome.error.into(),
             high_watermark: outcome.high_watermark,
@@ -547,26 +577,26 @@ async fn answer(
             ..PartitionData::default()
         })?;
         if bytes > 0 {
-            topics[place].2.push(outcome.records);
+            topics[place].records.push(outcome.records);
         }
     }
     let mut records = Vec::new();
     let mut responses = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
-    for (topic, partitions, bytes) in topics {
-        records.extend(bytes);
+    for part in topics {
+        records.extend(part.records);
         steps.next().await;
         let mut response = FetchableTopicResponse {
-            partitions: partitions.finish(),
+            partitions: part.partitions.finish(),
             ..FetchableTopicResponse::default()
         };
-        match topic {
+        match part.topic {
             TopicRef::Name(name) => response.topic = name.to_string().into(),
             TopicRef::Id(id) => response.topic_id = *id,
         }
         responses.push_with(response.partitions.len(), response)?;
     }
     let response = FetchResponse {
-        node_endpoints: endpoints(&leaders),
+        node_endpoints: leader_endpoints(&leaders),
         session_id: plan.session_id,
         responses: responses.finish(),
         ..FetchResponse::default()

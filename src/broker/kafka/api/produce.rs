@@ -45,7 +45,7 @@ enum PartitionResult {
     Item(usize),
 }
 
-struct TopicPlaces {
+struct TopicResults {
     name: String,
     id: TopicId,
     partitions: Vec<(i32, PartitionResult)>,
@@ -61,7 +61,10 @@ enum PendingCommit {
 }
 
 /// Appends the batches of the request in order. Responds when they are committed.
-pub(crate) async fn produce(
+///
+/// # Errors
+/// If the connection must close, such as after the refusal of a request with `acks=0`.
+pub async fn produce(
     call: &Call,
     frame: &Buf,
     request: &ProduceRequest<'_>,
@@ -71,9 +74,9 @@ pub(crate) async fn produce(
 ) -> Result<Answer, CloseReason> {
     let acks = request.acks;
     if let Err(message) = admit(call, request).await {
-        return Box::pin(over_quota(call, request, reply_to, &message)).await;
+        return Box::pin(refuse_over_quota(call, request, reply_to, &message)).await;
     }
-    let (topics, items) = places(call, frame, request).await?;
+    let (topics, items) = resolve_batches(call, frame, request).await?;
     call.pay_batches(&items);
     if let Some(trace) = &mut reply_to.trace
         && let Some(span) = trace.sample_batches(items.iter().map(|item| &item.records[..]))
@@ -96,11 +99,11 @@ pub(crate) async fn produce(
         if appending.leaves_core() {
             return Ok(Answer::Quiet(Box::pin(async move {
                 let outcomes = appending.committed().await;
-                all_taken(&topics, |item| outcomes.get(item)?.as_ref().err())
+                check_all_accepted(&topics, |item| outcomes.get(item)?.as_ref().err())
             })));
         }
         let refusals = appending.refused_here();
-        all_taken(&topics, |item| refusals.get(&item).copied())?;
+        check_all_accepted(&topics, |item| refusals.get(&item).copied())?;
         return Ok(Answer::Nothing);
     }
     let call = call.clone();
@@ -139,7 +142,7 @@ pub(crate) async fn produce(
     })))
 }
 
-/// An error says which quota of its tenant is reached.
+/// Checks the quotas of the client's tenant. An error says which quota is reached.
 async fn admit(call: &Call, request: &ProduceRequest<'_>) -> Result<(), String> {
     if call.admit_records().map_err(|full| full.0)? {
         Box::pin(call.admit_producer(request)).await?;
@@ -148,7 +151,7 @@ async fn admit(call: &Call, request: &ProduceRequest<'_>) -> Result<(), String> 
 }
 
 /// Refuses all batches. Clients do not retry after this code, and show the message.
-async fn over_quota<'a>(
+async fn refuse_over_quota<'a>(
     call: &Call,
     request: &ProduceRequest<'a>,
     reply_to: ReplyTo,
@@ -161,18 +164,22 @@ async fn over_quota<'a>(
     Ok(Answer::Now(reply_to.with(&call.throttled(refused.await?))?))
 }
 
-fn describe(span: &mut Span, call: &Call, topics: &[TopicPlaces], frame_bytes: usize) {
+fn describe(span: &mut Span, call: &Call, topics: &[TopicResults], frame_bytes: usize) {
     span.number("kafka.request.bytes", frame_bytes);
     if let Some(first) = topics.first() {
         let partitions = topics.iter().map(|topic| topic.partitions.len()).sum();
-        call.name_in_span(span, named(call.version, &first.name, first.id), partitions);
+        call.name_in_span(
+            span,
+            topic_name(call.version, &first.name, first.id),
+            partitions,
+        );
         if let Some((index, _)) = first.partitions.first() {
             span.text("messaging.destination.partition.id", &index.to_string());
         }
     }
 }
 
-fn describe_outcomes(span: &mut Span, topics: &[TopicPlaces], outcomes: &[AppendOutcome]) {
+fn describe_outcomes(span: &mut Span, topics: &[TopicResults], outcomes: &[AppendOutcome]) {
     let counts = outcomes
         .iter()
         .flatten()
@@ -205,13 +212,13 @@ fn add_stages(span: &mut Span, parse: Duration, with_hops: Option<Duration>, sta
 
 /// Checks that every batch of a request without a response was accepted. `refusal` returns why an
 /// item was refused.
-fn all_taken<'a>(
-    topics: &[TopicPlaces],
+fn check_all_accepted<'a>(
+    topics: &[TopicResults],
     refusal: impl Fn(usize) -> Option<&'a AppendRefusal>,
 ) -> Result<(), CloseReason> {
     for topic in topics {
-        for (index, place) in &topic.partitions {
-            let code = match place {
+        for (index, result) in &topic.partitions {
+            let code = match result {
                 PartitionResult::Refused(code) => *code,
                 PartitionResult::Item(item) => match refusal(*item) {
                     Some(refusal) => refusal.code,
@@ -235,29 +242,26 @@ fn all_taken<'a>(
 
 /// Which replicas must have the batches of a request.
 fn acks(request: &ProduceRequest<'_>) -> Acks {
-    let patience = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
+    let timeout = Duration::from_millis(u64::try_from(request.timeout_ms).unwrap_or(0));
     match request.acks {
         -1 => Acks::All {
-            deadline: Some(now() + patience),
+            deadline: Some(now() + timeout),
         },
         _ => Acks::Leader,
     }
 }
 
-/// Whether a batch without a transactional id is part of a transaction. It could continue the open
-/// transaction of another client, without a right to its id.
-fn hides_its_id(call: &Call, records: &[u8]) -> bool {
-    call.is_restricted()
-        && BatchView::split_first(records)
-            .is_ok_and(|(batch, _)| batch.attributes().is_transactional())
+/// Whether the first batch of `records` is part of a transaction.
+fn is_transactional(records: &[u8]) -> bool {
+    BatchView::split_first(records).is_ok_and(|(batch, _)| batch.attributes().is_transactional())
 }
 
 /// Decides which partitions can be appended to, and turns their batches into items.
-async fn places(
+async fn resolve_batches(
     call: &Call,
     frame: &Buf,
     request: &ProduceRequest<'_>,
-) -> Result<(Vec<TopicPlaces>, Vec<AppendItem>), RequestTooLarge> {
+) -> Result<(Vec<TopicResults>, Vec<AppendItem>), RequestTooLarge> {
     let mut memory = call.memory;
     let acks = acks(request);
     let connection = call.conn.key();
@@ -271,7 +275,7 @@ async fn places(
     let mut steps = Steps::default();
     for data in &request.topic_data {
         memory.copy(data.name.len())?;
-        let named = named(call.version, &data.name, data.topic_id);
+        let named = topic_name(call.version, &data.name, data.topic_id);
         let found = call.resolve(Operation::Write, named);
         let is_denied = matches!(found, Err(ErrorCode::TopicAuthorizationFailed));
         let refuses_acks = !is_denied && !matches!(request.acks, -1..=1);
@@ -283,10 +287,14 @@ async fn places(
                 Ok(topic) => resolve::partition(topic, partition.index),
                 Err(code) => Err(*code),
             };
-            let place = match (&writer, key, partition.records.bytes()) {
+            let result = match (&writer, key, partition.records.bytes()) {
                 _ if refuses_acks => PartitionResult::Refused(ErrorCode::InvalidRequiredAcks),
                 (Err(code), ..) => PartitionResult::Refused(*code),
-                (Ok(None), _, Some(records)) if hides_its_id(call, records) => {
+                // Without a transactional id in the request, the batch could continue the open
+                // transaction of another client, without a right to its id.
+                (Ok(None), _, Some(records))
+                    if call.is_restricted() && is_transactional(records) =>
+                {
                     PartitionResult::Refused(ErrorCode::TransactionalIdAuthorizationFailed)
                 }
                 (_, Err(code), records) => {
@@ -301,7 +309,7 @@ async fn places(
                 (Ok(writer), Ok(key), Some(records)) => {
                     let is_only = request.topic_data.len() == 1 && data.partition_data.len() == 1;
                     if is_only || seen.insert(key) {
-                        let records = within(frame, records);
+                        let records = slice_of_frame(frame, records);
                         items.push(AppendItem {
                             key,
                             awaited: call.awaited(key, &records),
@@ -317,9 +325,9 @@ async fn places(
                     }
                 }
             };
-            partitions.push((partition.index, place));
+            partitions.push((partition.index, result));
         }
-        topics.push(TopicPlaces {
+        topics.push(TopicResults {
             name: data.name.into_owned(),
             id: data.topic_id,
             partitions,
@@ -333,7 +341,7 @@ async fn places(
 const REMEMBERED_MAX: usize = 200;
 
 /// A topic as this version names it.
-fn named(version: i16, name: &str, id: TopicId) -> TopicName<'_> {
+fn topic_name(version: i16, name: &str, id: TopicId) -> TopicName<'_> {
     if version >= TOPIC_IDS_FROM {
         TopicName::Id(id)
     } else {
@@ -342,7 +350,7 @@ fn named(version: i16, name: &str, id: TopicId) -> TopicName<'_> {
 }
 
 /// The slice of the frame that `part` borrows from.
-fn within(frame: &Buf, part: &[u8]) -> Buf {
+fn slice_of_frame(frame: &Buf, part: &[u8]) -> Buf {
     let start = part.as_ptr() as usize - frame.as_ptr() as usize;
     frame.slice(start..start + part.len())
 }
@@ -353,17 +361,17 @@ const RECORD_ERRORS_MAX: usize = 10_000;
 
 /// Builds the response while it is written, because it may have as many partitions as the request.
 async fn response(
-    topics: Vec<TopicPlaces>,
+    topics: Vec<TopicResults>,
     outcomes: &[AppendOutcome],
     version: i16,
     mut leaders: Leaders<'_, impl Host>,
 ) -> Result<ProduceResponse<'static>, ResponseError> {
     let mut room = RECORD_ERRORS_MAX;
-    let mut refused = |topic: &TopicPlaces, index, refusal: &AppendRefusal| {
+    let mut refused = |topic: &TopicResults, index, refusal: &AppendRefusal| {
         let listed = refusal.records.len().min(room);
         room -= listed;
         let mut refused = refused(index, refusal, listed);
-        let name = named(version, &topic.name, topic.id);
+        let name = topic_name(version, &topic.name, topic.id);
         if version >= LEADERS_FROM
             && let Some(leader) = leaders.after(refusal.code, name, index)
         {
@@ -379,10 +387,10 @@ async fn response(
     for topic in topics {
         let mut partitions = ArrayBuilder::new(version, ProduceResponse::FLEXIBLE_FROM);
         steps.next().await;
-        for (index, place) in &topic.partitions {
+        for (index, result) in &topic.partitions {
             steps.next().await;
             let index = *index;
-            partitions.push(match place {
+            partitions.push(match result {
                 PartitionResult::Refused(code) => {
                     refused(&topic, index, &AppendRefusal::from(*code))
                 }

@@ -15,7 +15,7 @@ use streambus_shards::sync::either;
 use streambus_shards::{Instant, now, rng_u64, sleep, timeout};
 
 use super::attributes;
-use super::fetch::{PARKED_PARTITIONS_EACH, Tally, answer_bytes_max};
+use super::fetch::{PARKED_PARTITIONS_EACH, Tally, response_bytes_max};
 use crate::access::{Operation, ResourceName};
 use crate::call::Call;
 use crate::call::topics::NOWHERE;
@@ -25,7 +25,7 @@ use crate::response::{ReplyTo, Slices, pinned_bytes_max};
 use crate::share_sessions::{NamedPartition, ShareSession};
 use lending::Holdback;
 use request::ShareDemand;
-pub(crate) use request::ShareRequest;
+pub use request::ShareRequest;
 use response::ShareResult;
 
 /// How often a waiting fetch tries a partition whose leader is not ready.
@@ -67,7 +67,10 @@ impl ShareEntry {
 }
 
 /// Applies the acknowledgements, waits for records if the request wants some, and responds.
-pub(crate) async fn serve(
+///
+/// # Errors
+/// If the response cannot be encoded.
+pub async fn serve(
     call: &Call,
     mut request: ShareRequest,
     reply_to: ReplyTo,
@@ -94,12 +97,12 @@ pub(crate) async fn serve(
 }
 
 async fn handle(call: &Call, request: &mut ShareRequest, waited: &mut Duration) -> ShareResult {
-    let session = enter(call, request).await?;
+    let session = enter_session(call, request).await?;
     let wants_records = request.demand.records_max > 0;
     if wants_records || request.finished > 0 {
         session.loans.reacted(request.finished);
     }
-    let mut entries = entries(&session, request).await;
+    let mut entries = collect_entries(&session, request).await;
     if wants_records && entries.iter().any(|entry| entry.item.is_wanted) {
         *waited = acquire(call, &session, &mut entries, request).await;
     } else {
@@ -131,7 +134,7 @@ async fn acquire(
     let demand = request.demand;
     let mut waited = Duration::ZERO;
     let arrived = now();
-    let mut deadline = arrived + demand.wait;
+    let mut deadline = arrived + demand.max_wait;
     // Records that are acquired can't wait for more.
     let mut may_lend = demand.bytes_min <= 1;
     loop {
@@ -167,7 +170,10 @@ async fn acquire(
             let began = now();
             let pause = async {
                 match holdback {
-                    None => Box::pin(wait(call, session, entries, demand, &mut deadline)).await,
+                    None => {
+                        Box::pin(await_records(call, session, entries, demand, &mut deadline))
+                            .await;
+                    }
                     Some(Holdback::Quota(pause)) => sleep(pause.min(deadline.since(began))).await,
                     Some(Holdback::Memory) => sleep(RETRY_AFTER.min(deadline.since(began))).await,
                     Some(Holdback::Member(_)) => {}
@@ -177,21 +183,21 @@ async fn acquire(
             waited += began.elapsed();
         }
         // The results of the acknowledgements still hold, so only the next request is refused.
-        if !may_go_on(call, session, request) {
+        if !may_still_acquire(call, session, request) {
             return waited;
         }
     }
 }
 
 /// Whether a fetch may still get records after a wait.
-fn may_go_on(call: &Call, session: &ShareSession, request: &ShareRequest) -> bool {
+fn may_still_acquire(call: &Call, session: &ShareSession, request: &ShareRequest) -> bool {
     !call.is_draining()
         && !session.is_closed()
         && call.may(Operation::Read, ResourceName::Group(&request.group))
 }
 
 /// Finds the request's session, and changes its partitions.
-async fn enter(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, Refusal> {
+async fn enter_session(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, Refusal> {
     call.require_share_groups()?;
     let allowed = call.authorize(Operation::Read, ResourceName::Group(&request.group));
     allowed.map_err(|code| call.denial(code))?;
@@ -212,7 +218,7 @@ async fn enter(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, 
         Ok(session) => Ok(session),
         Err(code @ ErrorCode::ShareSessionLimitReached) => {
             // The client asks again at once.
-            sleep(request.demand.wait.min(10 * RETRY_AFTER)).await;
+            sleep(request.demand.max_wait.min(10 * RETRY_AFTER)).await;
             Err(Refusal::new(
                 code,
                 "the broker has too many share sessions (group.share.max.share.sessions), or they have too many partitions",
@@ -227,7 +233,7 @@ async fn enter(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, 
 }
 
 /// The partitions of the request, and those of the session that it concerns.
-async fn entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<ShareEntry> {
+async fn collect_entries(session: &ShareSession, request: &mut ShareRequest) -> Vec<ShareEntry> {
     let entry = |key, is_named| ShareEntry {
         key,
         item: ShareItem::plain(NOWHERE, false),
@@ -286,13 +292,15 @@ async fn exchange(
     demand: ShareDemand,
 ) {
     let mut terms = session.terms();
-    (terms.allowance.records, terms.allowance.is_strict) = (demand.records_max, demand.is_strict);
+    terms.allowance.records = demand.records_max;
+    terms.allowance.is_strict = demand.is_strict;
     terms.pause = call.pause_left();
     terms.bytes_max = demand
         .bytes_max
-        .min(answer_bytes_max(call))
+        .min(response_bytes_max(call.responses(), call.fetch_bytes_max()))
         .min(RESPONSE_BYTES_MAX);
-    let mut asked = Vec::new();
+    // The entry of each item, and whether the item has acknowledgements.
+    let mut sent = Vec::new();
     let mut items = Vec::new();
     let mut steps = Steps::default();
     for entry in entries {
@@ -315,14 +323,14 @@ async fn exchange(
             };
             item = release;
         }
-        asked.push((entry, !item.acknowledgements.is_empty()));
+        sent.push((entry, !item.acknowledgements.is_empty()));
         items.push(item);
     }
     let _held = Tally::new(
         call.fetch_bytes(),
         pinned_bytes_max(terms.bytes_max.min(RESERVED_BYTES)),
     );
-    for ((entry, acknowledges), outcome) in asked
+    for ((entry, acknowledges), outcome) in sent
         .into_iter()
         .zip(call.exchange_shares(&terms, items).await)
     {
@@ -335,7 +343,7 @@ async fn exchange(
 }
 
 /// Waits until there may be records. It moves the deadline if the member should look elsewhere.
-async fn wait(
+async fn await_records(
     call: &Call,
     session: &ShareSession,
     entries: &[ShareEntry],

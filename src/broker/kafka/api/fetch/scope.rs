@@ -4,15 +4,20 @@
 //! sessions, but it accepts such a response too. A response without records says that there is
 //! nothing to read, so it comes from a read of all partitions.
 
+use std::cell::RefCell;
 use std::future::pending;
 
-use streambus_broker_shard::asks::ReadOutcome;
+use streambus_broker_shard::asks::{AwaitItem, ReadFrom, ReadOutcome};
 use streambus_metadata::MetadataIndex;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::ids::Offset;
+use streambus_rules::partition::Isolation;
+use streambus_storage::PartitionKey;
 
 use super::{FetchOptions, Keys, PARKED_PARTITIONS_EACH};
 use crate::call::Call;
-use crate::fetch_sessions::Plan;
+use crate::conn::Conn;
+use crate::fetch_sessions::{FetchSessions, Plan};
 use crate::quiet_partitions::QuietPartitions;
 use crate::read_position::ReadPosition;
 use crate::request_memory::Steps;
@@ -20,7 +25,7 @@ use crate::request_memory::Steps;
 /// The most partitions of a request without a session that are filtered. That is one step.
 const NAMED_MAX: usize = 16_384;
 
-/// See the module.
+/// The partitions that a fetch reads, and the quiet ones that it skips.
 pub(super) struct FetchScope {
     /// Its partitions are those to read.
     pub(super) plan: Plan,
@@ -34,23 +39,28 @@ pub(super) struct FetchScope {
 }
 
 impl FetchScope {
-    pub(super) fn new(call: &Call, plan: Plan) -> FetchScope {
+    pub(super) fn new(
+        plan: Plan,
+        conn: &Conn,
+        sessions: &RefCell<FetchSessions>,
+        index: MetadataIndex,
+    ) -> FetchScope {
         let has_session = plan.session_id != 0;
-        let may_skip = has_session || (call.conn.is_librdkafka() && plan.wanted.len() <= NAMED_MAX);
+        let may_skip = has_session || (conn.is_librdkafka() && plan.wanted.len() <= NAMED_MAX);
         let quiet = if has_session {
-            call.sessions().borrow_mut().swap_quiet(&plan, None)
+            sessions.borrow_mut().swap_quiet(&plan, None)
         } else {
-            call.conn.quiet.take()
+            conn.quiet.take()
         };
         let mut scope = FetchScope {
             plan,
             named: Vec::new(),
             quiet: quiet.filter(|quiet| may_skip && quiet.is_trusted()),
-            index: call.metadata_index(),
+            index,
             may_skip,
         };
         if scope.quiet.is_none() {
-            scope.widen(call);
+            scope.widen(sessions);
         } else if !has_session {
             scope.named = std::mem::take(&mut scope.plan.wanted);
             scope.select_named();
@@ -63,27 +73,27 @@ impl FetchScope {
         self.quiet.is_some()
     }
 
-    /// Has all partitions read.
-    pub(super) fn widen(&mut self, call: &Call) {
+    /// Makes the next read cover all partitions, also the quiet ones.
+    pub(super) fn widen(&mut self, sessions: &RefCell<FetchSessions>) {
         self.quiet = None;
         if self.plan.session_id != 0 {
-            call.sessions().borrow_mut().wake_all(&mut self.plan);
+            sessions.borrow_mut().wake_all(&mut self.plan);
         } else if !self.named.is_empty() {
             self.plan.wanted = std::mem::take(&mut self.named);
         }
     }
 
     /// Adds the partitions that may have changed. Call this before each read.
-    pub(super) fn refresh(&mut self, call: &Call) {
-        self.index = call.metadata_index();
+    pub(super) fn refresh(&mut self, sessions: &RefCell<FetchSessions>, index: MetadataIndex) {
+        self.index = index;
         let Some(quiet) = &self.quiet else {
             return;
         };
         match quiet.take_woken() {
-            _ if quiet.index() != self.index => self.widen(call),
+            _ if quiet.index() != self.index => self.widen(sessions),
             woken if woken.is_empty() => {}
             _ if self.plan.session_id == 0 => self.select_named(),
-            woken => call.sessions().borrow_mut().wake(&mut self.plan, &woken),
+            woken => sessions.borrow_mut().wake(&mut self.plan, &woken),
         }
     }
 
@@ -110,12 +120,12 @@ impl FetchScope {
     pub(super) async fn finish(
         mut self,
         call: &Call,
-        asked: &FetchOptions,
+        options: &FetchOptions,
         keys: &Keys,
         outcomes: &[ReadOutcome],
     ) -> Plan {
         // A client that never waits would end the watches with each empty response.
-        let waits = !asked.wait.is_zero() && asked.bytes_min > 0;
+        let waits = !options.max_wait.is_zero() && options.bytes_min > 0;
         if !self.may_skip || !waits || (!self.is_narrow() && outcomes.len() < 2) {
             return self.plan;
         }
@@ -131,7 +141,8 @@ impl FetchScope {
             match (key, is_quiet.then(|| self.is_watched_at(one))) {
                 (_, Some(Some(true))) => {}
                 (Ok(key), Some(None)) if call.watched_partitions() + watched.len() < most => {
-                    watched.push((one.name(), one.at(), asked.next_record(call, *key, outcome)));
+                    let wait = next_record(*key, options.replica(call, *key), outcome);
+                    watched.push((one.name(), one.at(), wait));
                 }
                 _ => continue,
             }
@@ -151,5 +162,17 @@ impl FetchScope {
                 .swap_quiet(&self.plan, self.quiet);
         }
         self.plan
+    }
+}
+
+/// The wait for any committed record after those that a read has seen.
+fn next_record(key: PartitionKey, replica: ReadFrom, seen: &ReadOutcome) -> AwaitItem {
+    AwaitItem {
+        key,
+        seen: Offset(seen.high_watermark),
+        isolation: Isolation::ReadUncommitted,
+        bytes_max: 1,
+        replica,
+        download: None,
     }
 }

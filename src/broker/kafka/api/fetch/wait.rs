@@ -47,8 +47,8 @@ pub(super) enum Readiness {
     },
 }
 
-/// Judges the reads of a fetch whose whole response may have `bytes_max` bytes.
-pub(super) fn judge(
+/// Decides whether the reads are enough for a fetch whose response may have `bytes_max` bytes.
+pub(super) fn check_readiness(
     bytes_min: usize,
     bytes_max: usize,
     found: impl Iterator<Item = PartitionRead> + Clone,
@@ -153,7 +153,7 @@ mod tests {
                 found.clone().collect::<Vec<_>>()
             );
             assert_eq!(
-                judge(*bytes_min, *bytes_max, found.clone()),
+                check_readiness(*bytes_min, *bytes_max, found.clone()),
                 *verdict,
                 "{case}"
             );

@@ -6,7 +6,7 @@ use std::time::Duration;
 use streambus_shards::{Instant, now};
 
 use super::request::{ShareDemand, ShareRequest};
-use super::{ShareEntry, exchange, may_go_on};
+use super::{ShareEntry, exchange, may_still_acquire};
 use crate::call::Call;
 use crate::call::topics::NOWHERE;
 use crate::share_sessions::ShareSession;
@@ -31,7 +31,7 @@ pub(super) async fn attempt(
     deadline: Instant,
 ) -> Option<Holdback> {
     let lock = Duration::from_millis(call.share_sessions().lock_ms(session).unsigned_abs().into());
-    let demand = match allowed(call, session, entries, request, (deadline, lock)).await {
+    let demand = match allowed_demand(call, session, entries, request, deadline, lock).await {
         Ok(demand) => demand,
         Err(holdback) => {
             session.loans.lent(0, NOWHERE, lock);
@@ -59,12 +59,13 @@ pub(super) async fn attempt(
 ///
 /// # Errors
 /// Why it gets nothing, or `None` if no record waits. Its acknowledgements are then applied.
-async fn allowed(
+async fn allowed_demand(
     call: &Call,
     session: &ShareSession,
     entries: &mut [ShareEntry],
     request: &ShareRequest,
-    (deadline, lock): (Instant, Duration),
+    deadline: Instant,
+    lock: Duration,
 ) -> Result<ShareDemand, Option<Holdback>> {
     let mut demand = request.demand;
     let has_quota = call.fetch_bytes_max() < usize::MAX;
@@ -107,7 +108,7 @@ async fn allowed(
         call.learn_share_quota(session).await;
         check_quota()?;
     }
-    if demand.records_max == 0 || !may_go_on(call, session, request) {
+    if demand.records_max == 0 || !may_still_acquire(call, session, request) {
         return Err(Some(Holdback::Member(began.elapsed())));
     }
     Ok(demand)

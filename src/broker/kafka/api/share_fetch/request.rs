@@ -8,8 +8,10 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::messages::{ShareAcknowledgeRequest, ShareFetchRequest};
 use streambus_proto::wire::Array;
 use streambus_rules::shares::{AcknowledgeType, Acknowledgement};
+use streambus_settings::limits::LimitsConfig;
 
 use crate::call::Call;
+use crate::conn::Conn;
 use crate::request_memory::Steps;
 use crate::routing::Routing;
 use crate::share_sessions::{CLOSE, NamedPartition, OPEN};
@@ -30,12 +32,35 @@ pub(super) struct ShareDemand {
     pub(super) brokers: i64,
     pub(super) bytes_min: usize,
     pub(super) bytes_max: usize,
-    pub(super) wait: Duration,
+    pub(super) max_wait: Duration,
+}
+
+impl ShareDemand {
+    /// What `request` wants, with the broker's limits applied.
+    fn new(
+        request: &ShareFetchRequest<'_>,
+        conn: &Conn,
+        limits: &LimitsConfig,
+        broker_count: usize,
+    ) -> ShareDemand {
+        let number = |value: i32| usize::try_from(value).unwrap_or(0);
+        let is_strict = request.share_acquire_mode == RECORD_LIMIT;
+        let max_wait_ms = (number(request.max_wait_ms) as u64).min(limits.fetch_wait_max_ms);
+        ShareDemand {
+            records_max: request.max_records.max(0).into(),
+            is_strict,
+            takes_turns: is_strict || conn.is_librdkafka(),
+            brokers: broker_count.try_into().unwrap_or(i64::MAX),
+            bytes_min: number(request.min_bytes.min(request.max_bytes)).max(1),
+            bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
+            max_wait: Duration::from_millis(max_wait_ms),
+        }
+    }
 }
 
 /// A request of a share session.
 #[derive(Debug, Default)]
-pub(crate) struct ShareRequest {
+pub struct ShareRequest {
     pub(super) is_fetch: bool,
     pub(super) group: String,
     pub(super) member: String,
@@ -63,12 +88,13 @@ macro_rules! common_fields {
                 let all = named.entry(key).or_insert(Some(Vec::new()));
                 for batch in &one.acknowledgement_batches {
                     $steps.next().await;
-                    let offsets = (batch.first_offset, batch.last_offset);
+                    let first = batch.first_offset;
+                    let last = batch.last_offset;
                     let types = &batch.acknowledge_types;
                     let may_renew = $request.is_renew_ack;
                     *all = all
                         .take()
-                        .and_then(|all| extended(all, offsets, types, may_renew));
+                        .and_then(|all| add_batch(all, first, last, types, may_renew));
                 }
             }
         }
@@ -103,23 +129,8 @@ impl ShareRequest {
                 }));
         }
         if !request.is_renew_ack && own.epoch != CLOSE {
-            let limits = &call.config().limits;
-            let number = |value: i32| usize::try_from(value).unwrap_or(0);
-            own.demand = ShareDemand {
-                records_max: request.max_records.max(0).into(),
-                is_strict: request.share_acquire_mode == RECORD_LIMIT,
-                takes_turns: request.share_acquire_mode == RECORD_LIMIT
-                    || call.conn.is_librdkafka(),
-                brokers: call
-                    .routing(|shown| shown.broker_count())
-                    .try_into()
-                    .unwrap_or(i64::MAX),
-                bytes_min: number(request.min_bytes.min(request.max_bytes)).max(1),
-                bytes_max: number(request.max_bytes).min(limits.fetch_response_bytes_max),
-                wait: Duration::from_millis(
-                    (number(request.max_wait_ms) as u64).min(limits.fetch_wait_max_ms),
-                ),
-            };
+            let broker_count = call.routing(|shown| shown.broker_count());
+            own.demand = ShareDemand::new(request, &call.conn, &call.config().limits, broker_count);
         }
         own
     }
@@ -163,10 +174,12 @@ fn finished<'a>(all: impl Iterator<Item = &'a Acknowledgement>) -> i64 {
         .fold(0, i64::saturating_add)
 }
 
-/// Adds a batch with one type, or with one for each offset. `None` if it is malformed.
-fn extended(
+/// Adds the acknowledgements of the offsets `first..=last`, with one type for all or one for each
+/// offset. `None` if the batch is malformed.
+fn add_batch(
     mut all: Vec<Acknowledgement>,
-    (first, last): (i64, i64),
+    first: i64,
+    last: i64,
     types: &Array<'_, i8>,
     may_renew: bool,
 ) -> Option<Vec<Acknowledgement>> {
@@ -199,8 +212,14 @@ mod tests {
 
     #[test]
     fn acknowledgements_become_ascending_ranges() {
-        let add = |offsets, types: &[i8]| {
-            extended(vec![(0..5, Accept)], offsets, &types.to_vec().into(), false)
+        let add = |(first, last), types: &[i8]| {
+            add_batch(
+                vec![(0..5, Accept)],
+                first,
+                last,
+                &types.to_vec().into(),
+                false,
+            )
         };
         assert_eq!(
             add((5, 8), &[1, 1, 3, 3]),
