@@ -1,5 +1,8 @@
 //! All APIs that the broker serves, one row each. Versions and handlers are listed only here.
 //!
+//! Each row ends with the function that handles its API. Those under `api::` carry records, and are
+//! in `src/broker/kafka/api`. The others are in this folder.
+//!
 //! To add an API, write its handler in the file of its family and add a row. `ApiVersions` lists
 //! the rows, `dispatch` refuses everything else, and `tests/cluster/entries.rs` tests each row with
 //! the largest requests.
@@ -10,6 +13,7 @@ use streambus_broker_kafka::access::Needs::{
 use streambus_broker_kafka::access::Operation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
 };
+use streambus_broker_kafka::api;
 use streambus_broker_kafka::call::{Call, TenantFull};
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::quotas::Pays;
@@ -51,9 +55,44 @@ macro_rules! metered {
     };
 }
 
-/// Builds the table. A handler is an `async fn(&Call, &Request) -> Result<Response, CloseReason>`.
+/// Builds the [`Handler`] of a row.
+macro_rules! handler {
+    (AtOnce $($row:tt)*) => { Handler::AtOnce(respond!($($row)*)) };
+    (InTurn $($row:tt)*) => { Handler::InTurn(respond!($($row)*)) };
+    // `dispatch` calls the handlers of records by name, so that they cost no dynamic call. The
+    // compiler checks that the function exists, and a test below that `dispatch` calls it.
+    ($how:ident $pays:ident [$needs:expr] $handler:path) => {{
+        let _ = $handler;
+        Handler::$how
+    }};
+}
+
+/// Wraps an `async fn(&Call, &Request) -> Result<Response, CloseReason>`: decodes its request,
+/// checks what the client needs, and encodes its response.
+macro_rules! respond {
+    ($pays:ident [$needs:expr] $handler:path $(=> $describe:ident)?) => {
+        |mut call, body, reply_to| {
+            Box::pin(async move {
+                let reply_to = reply_to.in_turn();
+                let (request, entries) = body.read(&call)?;
+                // The handler goes through the entries again.
+                Steps::default().take(entries).await;
+                let response = match call.gate($needs) {
+                    Ok(()) => metered!($pays $handler, call, request, reply_to),
+                    Err(code) => Box::pin(call.refuse(&request, code, None)).await?,
+                };
+                $(let reply_to = reply_to.described(|span| {
+                    attributes::$describe(span, &request, &response);
+                });)?
+                Ok(reply_to.with(&call.throttled(response))?)
+            })
+        }
+    };
+}
+
+/// Builds the table.
 macro_rules! table {
-    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $($handler:path $(=> $describe:ident)?)?;)*) => {
+    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $handler:path $(=> $describe:ident)?;)*) => {
         &[$(Row {
             api: ApiKey::$api,
             first: $first,
@@ -61,22 +100,7 @@ macro_rules! table {
             entry_bytes: $entry_bytes,
             needs: $needs,
             pays: Pays::$pays,
-            handler: Handler::$how$((|mut call, body, reply_to| {
-                Box::pin(async move {
-                    let reply_to = reply_to.in_turn();
-                    let (request, entries) = body.read(&call)?;
-                    // The handler goes through the entries again.
-                    Steps::default().take(entries).await;
-                    let response = match call.gate($needs) {
-                        Ok(()) => metered!($pays $handler, call, request, reply_to),
-                        Err(code) => Box::pin(call.refuse(&request, code, None)).await?,
-                    };
-                    $(let reply_to = reply_to.described(|span| {
-                        attributes::$describe(span, &request, &response);
-                    });)?
-                    Ok(reply_to.with(&call.throttled(response))?)
-                })
-            }))?,
+            handler: handler!($how $pays [$needs] $handler $(=> $describe)?),
         }),*]
     };
 }
@@ -88,8 +112,8 @@ macro_rules! table {
 /// Produce is announced from version 0, although versions below 3 are refused (KAFKA-18659):
 /// librdkafka disables features if the range starts later.
 pub(crate) const TABLE: &[Row] = table! {
-    Produce                      0-13  BATCH    Writes  [Resources]                   Produce;
-    Fetch                        4-18  READ     Reads   [Resources]                   Fetch;
+    Produce                      0-13  BATCH    Writes  [Resources]                   Produce api::produce::produce;
+    Fetch                        4-18  READ     Reads   [Resources]                   Fetch  api::fetch::fetch;
     ListOffsets                  1-11  PLACE    Request [Resources]                   InTurn offsets::list_offsets;
     Metadata                     0-13  NAMED    Request [Resources]                   InTurn metadata::metadata;
     OffsetCommit                 2-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_commit => offset_commit;
@@ -151,8 +175,8 @@ pub(crate) const TABLE: &[Row] = table! {
     DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
     ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat => share_heartbeat;
     ShareGroupDescribe           1-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe;
-    ShareFetch                   1-2   READ     Reads   [Resources]                   Share;
-    ShareAcknowledge             1-2   READ     Request [Resources]                   Share;
+    ShareFetch                   1-2   READ     Reads   [Resources]                   Share  api::share_fetch::serve;
+    ShareAcknowledge             1-2   READ     Request [Resources]                   Share  api::share_fetch::serve;
     AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::add_raft_voter;
     RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
     StreamsGroupHeartbeat        0-1   STRUCTS  Request [Resources]                   InTurn super::streams_groups::heartbeat;
@@ -260,6 +284,26 @@ mod tests {
                     assert_eq!(row.needs, Resources);
                 }
             }
+        }
+    }
+
+    #[test]
+    fn the_rows_of_records_name_the_functions_that_dispatch_calls() {
+        // These rows hold no pointer to their function, so the test compares the two sources.
+        let table = include_str!("table.rs");
+        let dispatch = include_str!("../kafka/dispatch.rs");
+        for row in TABLE {
+            if matches!(row.handler, Handler::AtOnce(_) | Handler::InTurn(_)) {
+                continue;
+            }
+            let line_start = format!("    {:?} ", row.api);
+            let line = table.lines().find(|line| line.starts_with(&line_start));
+            let (_, function) = line.unwrap().split_once(" api::").unwrap();
+            let call = function.replace(';', "(");
+            let arm_start = format!("{:?} =>", row.handler);
+            let mut arms = dispatch.split("Handler::");
+            let arm = arms.find(|arm| arm.starts_with(&arm_start)).unwrap();
+            assert!(arm.contains(&call), "{:?}: no `{call}` in {arm}", row.api);
         }
     }
 

@@ -38,7 +38,8 @@ pub struct Row {
     pub handler: Handler,
 }
 
-/// When a request is handled.
+/// When a request is handled. The variants for records hold no function, because `dispatch` calls
+/// those of `api` directly.
 #[derive(Debug, Clone, Copy)]
 pub enum Handler {
     /// Appends the batches before the next request is read, so that they keep their order.
