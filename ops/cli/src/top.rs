@@ -112,7 +112,7 @@ impl TopCommand {
             let now = self.samples(if is_live || self.watch { &[] } else { &before });
             let overview = Overview::between(&before, &now, self.sort);
             let text = match self.format {
-                Format::Json => format!("{}\n", overview.to_json()),
+                Format::Json => overview.to_json(),
                 Format::Text if is_live => {
                     let (rows, columns) = Term::stdout().size();
                     overview.to_screen(rows.into(), columns.into())

@@ -3,11 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use serde_json::{Value, json};
+use serde::Serialize;
 use streambus_terminal::output::{bytes, count, plain, table};
 
 use super::TopicOrder;
 use super::sample::Sample;
+use crate::json;
 
 /// How a metric becomes a cell.
 #[derive(Clone, Copy, PartialEq)]
@@ -101,10 +102,54 @@ const NAME_WIDTH_MAX: usize = 40;
 type Row = (Vec<String>, Vec<u64>);
 
 struct Panel {
-    name: &'static str,
     keys: &'static [&'static str],
     columns: &'static [Column],
     rows: Vec<Row>,
+}
+
+impl Panel {
+    /// The names of each row, and its figures.
+    fn named_figures(&self) -> impl Iterator<Item = (&[String], Figures)> {
+        self.rows.iter().map(|(names, figures)| {
+            let keys = self.columns.iter().map(|(_, key, _, _)| *key);
+            (&names[..], keys.zip(figures.iter().copied()).collect())
+        })
+    }
+}
+
+/// The figures of a row, by the names that their columns have in JSON.
+type Figures = BTreeMap<&'static str, u64>;
+
+#[derive(Serialize)]
+struct OverviewOutput<'a> {
+    cores: Vec<CoreOutput<'a>>,
+    topics: Vec<TopicOutput<'a>>,
+    groups: Vec<GroupOutput<'a>>,
+    problems: &'a [String],
+    groups_left_out: u64,
+}
+
+#[derive(Serialize)]
+struct CoreOutput<'a> {
+    /// The node's admin address.
+    node: &'a str,
+    core: Option<u32>,
+    #[serde(flatten)]
+    figures: Figures,
+}
+
+#[derive(Serialize)]
+struct TopicOutput<'a> {
+    topic: &'a str,
+    #[serde(flatten)]
+    figures: Figures,
+}
+
+#[derive(Serialize)]
+struct GroupOutput<'a> {
+    group: &'a str,
+    #[serde(flatten)]
+    figures: Figures,
 }
 
 /// What happened between two samples of each node.
@@ -227,8 +272,7 @@ impl Overview {
         };
         let mut topics = summed(&pairs, TOPICS, by);
         topics.retain(|(name, figures)| name[0] != "(other)" || figures.iter().any(|it| *it > 0));
-        let panel = |name, keys, columns, rows| Panel {
-            name,
+        let panel = |keys, columns, rows| Panel {
             keys,
             columns,
             rows,
@@ -248,9 +292,9 @@ impl Overview {
         Overview {
             groups_left_out: known.saturating_sub(groups.len() as u64),
             panels: [
-                panel("cores", &["node", "core"][..], CORES, cores),
-                panel("topics", &["topic"], TOPICS, topics),
-                panel("groups", &["group"], GROUPS, groups),
+                panel(&["node", "core"][..], CORES, cores),
+                panel(&["topic"], TOPICS, topics),
+                panel(&["group"], GROUPS, groups),
             ],
             problems: now
                 .iter()
@@ -261,22 +305,28 @@ impl Overview {
         }
     }
 
-    pub(super) fn to_json(&self) -> Value {
-        let mut all = json!({ "problems": self.problems, "groups_left_out": self.groups_left_out });
-        for panel in &self.panels {
-            let object = |(names, figures): &Row| {
-                let names = panel.keys.iter().zip(names).map(|(key, name)| match *key {
-                    "core" => (*key, json!(name.parse::<u32>().ok())),
-                    _ => (*key, json!(name)),
-                });
-                let figures = panel.columns.iter().zip(figures);
-                names
-                    .chain(figures.map(|(column, it)| (column.1, json!(it))))
-                    .collect::<Value>()
-            };
-            all[panel.name] = panel.rows.iter().map(object).collect();
-        }
-        all
+    pub(super) fn to_json(&self) -> String {
+        let [cores, topics, groups] = &self.panels;
+        let cores = cores.named_figures().map(|(names, figures)| CoreOutput {
+            node: &names[0],
+            core: names[1].parse().ok(),
+            figures,
+        });
+        let topics = topics.named_figures().map(|(names, figures)| TopicOutput {
+            topic: &names[0],
+            figures,
+        });
+        let groups = groups.named_figures().map(|(names, figures)| GroupOutput {
+            group: &names[0],
+            figures,
+        });
+        json::line(&OverviewOutput {
+            cores: cores.collect(),
+            topics: topics.collect(),
+            groups: groups.collect(),
+            problems: &self.problems,
+            groups_left_out: self.groups_left_out,
+        })
     }
 
     /// The tables in about this many lines. Short ones leave their room to the others.
@@ -369,6 +419,8 @@ mod tests {
     use std::fmt::Write;
     use std::time::{Duration, Instant};
 
+    use serde_json::{Value, json};
+
     use super::*;
 
     /// Two nodes, two seconds apart. The second has restarted, and a third does not answer.
@@ -406,7 +458,7 @@ mod tests {
 
     #[test]
     fn rates_are_summed_over_nodes_and_sorted() {
-        let json = overview(2).to_json();
+        let json: Value = serde_json::from_str(&overview(2).to_json()).unwrap();
         let core = &json["cores"][1];
         let topic = &json["topics"][0];
         let found = [
@@ -452,7 +504,8 @@ mod tests {
                     streambus_groups{core=\"0\"} 7\nstreambus_group_lag_sum{group=\"g\"} 24";
         let twice = ["pod", "service"].map(|name| Ok(Sample::parse(name, text, Instant::now())));
         let overview = Overview::between(&twice, &twice, TopicOrder::In);
-        assert_eq!(overview.to_json()["groups"][0]["lag"], 24);
+        let json: Value = serde_json::from_str(&overview.to_json()).unwrap();
+        assert_eq!(json["groups"][0]["lag"], 24);
         let text = overview.to_text(usize::MAX);
         assert!(
             text.contains("1 of 2 nodes") && text.contains("left out: 6 groups"),
