@@ -4,6 +4,7 @@ mod acls;
 mod clients;
 mod groups;
 mod health;
+mod mirrors;
 mod missing;
 mod nodes;
 mod partitions;
@@ -17,6 +18,7 @@ pub use acls::{AclOperation, AclRule, Explanation, PatternType, Permission, Reso
 pub use clients::{ClientQuotas, EntityName, Mechanism, User};
 pub use groups::{GroupDetails, GroupOffset, GroupSummary, MovedOffset};
 pub use health::ClusterHealth;
+pub use mirrors::{Mirror, MirrorSwitch};
 pub use missing::Missing;
 pub use nodes::{Disk, DiskView, NodeProblem, NodeVersions, NodeView};
 pub use partitions::{PartitionName, PlannedMove, TierView, broker_numbers};

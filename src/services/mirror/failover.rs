@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_client::mirror::{Fork, MirrorChange, MirrorState, MirroredTopic, Mirrors};
 use streambus_client::partition::TopicPartition;
@@ -32,7 +31,7 @@ const STATUS_PATIENCE: Duration = Duration::from_secs(15);
 const STATUS_PAUSE: Duration = Duration::from_millis(200);
 
 /// The result of a promotion or a failover: what was copied, and what is missing.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct SwitchReport {
     /// Where each partition leaves its source.
     pub partitions: Vec<PartitionSwitch>,
@@ -47,12 +46,11 @@ pub struct SwitchReport {
     /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
     /// Whether a group could not go back to the cut. The notes name it.
-    #[serde(skip)]
     pub has_unmoved_groups: bool,
 }
 
 /// Where a partition leaves its source.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct PartitionSwitch {
     /// The topic's name.
     pub topic: String,
@@ -90,7 +88,7 @@ impl PartitionSwitch {
 }
 
 /// A transaction that a switch aborts in one partition.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct AbortedTransaction {
     /// The transaction's producer.
     pub producer_id: i64,

@@ -43,7 +43,7 @@ pub enum LinkState {
 }
 
 /// A link with its topics.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct LinkReport {
     /// The link's name.
     pub name: String,
@@ -64,7 +64,6 @@ pub struct LinkReport {
     /// The kinds of state that the link never copies.
     pub not_carried: Vec<String>,
     /// Whether the link copies the source's schemas.
-    #[serde(skip)]
     pub copies_schemas: bool,
     /// The job that runs, or the last one.
     pub job: Option<JobStatus>,
@@ -73,7 +72,7 @@ pub struct LinkReport {
 }
 
 /// A topic that came through a link.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct TopicReport {
     /// The topic's name.
     pub name: String,

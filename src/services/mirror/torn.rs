@@ -10,7 +10,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
-use serde::Serialize;
 use streambus_client::blocking::{Client, ConfigOwner, RangeCursor};
 use streambus_client::consumer::Isolation;
 use streambus_client::mirror::MirroredTopic;
@@ -33,7 +32,7 @@ const PRODUCERS_MAX: usize = 1_000;
 const NAMES_SHOWN_MAX: usize = 10;
 
 /// A producer whose last transactions may be committed in only some of their partitions.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct ProducerAtRisk {
     /// The producer's id at the source.
     pub producer_id: i64,
@@ -42,7 +41,7 @@ pub struct ProducerAtRisk {
 }
 
 /// The last commits of a producer in one partition.
-#[derive(Debug, Clone, Serialize)]
+#[derive(Debug, Clone)]
 pub struct CommitsAtRisk {
     /// The topic.
     pub topic: String,

@@ -7,13 +7,10 @@ use axum::response::Response;
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::Client;
 use streambus_mirror as mirror;
-use streambus_mirror::{
-    JobKind, JobRequest, JobStatus, LinkReport, LinkSettings, LinkSpec, LinkState, MirrorError,
-    PartitionSwitch, ProducerAtRisk, SourceSecurity,
-};
-use streambus_operations::int64::Int64;
+use streambus_mirror::{JobKind, JobRequest, LinkSettings, LinkSpec, MirrorError, SourceSecurity};
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
+use streambus_operations::results::{Mirror, MirrorSwitch};
 use streambus_streams::recovery::void_after_rewind;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
@@ -45,65 +42,6 @@ impl From<MirrorError> for ApiError {
             MirrorError::NotFound(message) => ApiError::not_found(message),
             MirrorError::Conflict(message) => ApiError::conflict(message),
             MirrorError::Client(error) => error.into(),
-        }
-    }
-}
-
-#[derive(Serialize, ToSchema)]
-struct Mirror {
-    name: String,
-    state: LinkState,
-    settings: LinkSettings,
-    /// How it secures its connections. The secret is never shown.
-    security: Option<String>,
-    /// The offsets that it lacks, by the source's last answer.
-    lag_records: Option<Int64>,
-    /// A failover keeps everything that the source had this long ago. Null during a first copy.
-    lag_seconds: Option<i64>,
-    /// Why it does not advance.
-    error: Option<String>,
-    /// What it leaves out, and why.
-    notes: Vec<String>,
-    /// The kinds of state that it never copies.
-    not_carried: Vec<String>,
-    /// The job that runs, or the last one.
-    job: Option<JobStatus>,
-    topics: Vec<MirrorTopic>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MirrorTopic {
-    name: String,
-    /// `mirroring`, `paused`, `stopped`, `switching`, `writable`, `read-only` or `cutting`.
-    state: &'static str,
-    reason: Option<String>,
-    partitions: i32,
-    lag_records: Option<Int64>,
-    lag_seconds: Option<i64>,
-}
-
-impl Mirror {
-    fn of(link: LinkReport) -> Mirror {
-        let topics = link.topics.into_iter().map(|topic| MirrorTopic {
-            name: topic.name,
-            state: topic.state,
-            reason: topic.reason,
-            partitions: topic.partitions,
-            lag_records: topic.lag_records.map(Int64),
-            lag_seconds: topic.lag_seconds,
-        });
-        Mirror {
-            name: link.name,
-            state: link.state,
-            settings: link.settings,
-            security: link.security,
-            lag_records: link.lag_records.map(Int64),
-            lag_seconds: link.lag_seconds,
-            error: link.error,
-            notes: link.notes,
-            not_carried: link.not_carried,
-            job: link.job,
-            topics: topics.collect(),
         }
     }
 }
@@ -329,103 +267,6 @@ async fn promote_mirror(
     begin(session, name, (JobKind::Promote, chosen.topics), timeout_ms).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct Failover {
-    dry_run: bool,
-    name: String,
-    partitions: Vec<MirrorFork>,
-    /// What is missing besides their tails.
-    notes: Vec<String>,
-    /// The groups whose offsets may be ahead of the records that they wrote.
-    groups_at_risk: Vec<String>,
-    /// The producers whose last transactions may be torn.
-    producers_at_risk: Vec<MirrorProducer>,
-    /// The partitions that are known to be behind those, as `TOPIC-NUMBER`.
-    partitions_at_risk: Vec<String>,
-    /// The kinds of state that the link never copies.
-    not_carried: Vec<String>,
-    /// What would be destroyed. Only a dry run has it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    preview: Option<Preview>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MirrorFork {
-    topic: String,
-    partition: i32,
-    /// The offset after the last mirrored batch.
-    offset: Int64,
-    /// The source's end, as last heard.
-    source_end: Option<Int64>,
-    /// The number of offsets at the front that the source still had, and the mirror no longer.
-    removed: Int64,
-    /// The number of copied offsets after `offset` that go, so that no transaction is torn.
-    rewound: Int64,
-    /// The file with their records, on the node that has answered.
-    file: Option<String>,
-    /// The number of open transactions, which the failover aborts.
-    aborted_count: i32,
-    /// All of them, while the log has their markers.
-    aborted: Vec<MirrorAbort>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MirrorAbort {
-    producer_id: Int64,
-    first_offset: Int64,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MirrorProducer {
-    producer_id: Int64,
-    /// Where its last transactions are committed.
-    committed: Vec<MirrorCommits>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct MirrorCommits {
-    topic: String,
-    partition: i32,
-    /// The offset of the first one's marker.
-    first_marker: Int64,
-    count: u32,
-}
-
-impl MirrorProducer {
-    fn of(producer: ProducerAtRisk) -> MirrorProducer {
-        let committed = producer.committed.into_iter().map(|one| MirrorCommits {
-            topic: one.topic,
-            partition: one.partition,
-            first_marker: Int64(one.first_marker),
-            count: one.count,
-        });
-        MirrorProducer {
-            producer_id: Int64(producer.producer_id),
-            committed: committed.collect(),
-        }
-    }
-}
-
-impl MirrorFork {
-    fn of(switch: PartitionSwitch) -> MirrorFork {
-        let aborted = switch.aborted.iter().map(|one| MirrorAbort {
-            producer_id: Int64(one.producer_id),
-            first_offset: Int64(one.first_offset),
-        });
-        MirrorFork {
-            aborted: aborted.collect(),
-            topic: switch.topic,
-            partition: switch.partition,
-            offset: Int64(switch.offset),
-            source_end: switch.source_end.map(Int64),
-            removed: Int64(switch.removed),
-            rewound: Int64(switch.rewound),
-            file: switch.file.map(|path| path.display().to_string()),
-            aborted_count: switch.aborted_count,
-        }
-    }
-}
-
 #[derive(Deserialize, IntoParams)]
 #[into_params(parameter_in = Query)]
 struct TornTransactions {
@@ -434,7 +275,7 @@ struct TornTransactions {
 }
 
 /// Switch to this cluster without the source. What was not copied is missing then.
-#[utoipa::path(post, path = "/mirrors/{link}/failover", tag = "mirrors", params(MirrorTopics, TornTransactions), responses((status = 200, body = Failover)))]
+#[utoipa::path(post, path = "/mirrors/{link}/failover", tag = "mirrors", params(MirrorTopics, TornTransactions), responses((status = 200, body = MirrorSwitch)))]
 async fn fail_mirror_over(
     session: Session,
     Names(name): Names<String>,
@@ -455,22 +296,9 @@ async fn fail_mirror_over(
         };
         let all = failover.run(client)?;
         let preview = session.preview(|| Preview::of_failover(&all));
-        let partitions = all.partitions.into_iter().map(MirrorFork::of).collect();
-        Ok(Failover {
-            dry_run,
-            name,
-            partitions,
-            notes: all.notes,
-            groups_at_risk: all.groups_at_risk,
-            producers_at_risk: all
-                .producers_at_risk
-                .into_iter()
-                .map(MirrorProducer::of)
-                .collect(),
-            partitions_at_risk: all.partitions_at_risk,
-            not_carried: all.not_carried,
-            preview,
-        })
+        let mut switch = MirrorSwitch::of(&name, all, dry_run);
+        switch.preview = preview;
+        Ok(switch)
     };
     session.run(work).await
 }

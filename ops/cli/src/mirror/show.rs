@@ -4,6 +4,7 @@ use std::fmt::Write;
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_mirror::{LinkReport, describe, list};
+use streambus_operations::results::Mirror;
 use streambus_operations::time::{ago, duration};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -62,7 +63,7 @@ impl ListLinks {
         let heads = ["LINK", "STATE", "SOURCE", "TOPICS", "LAG", "SECONDS"];
         show(&match self.format {
             Format::Text => table(&heads, &links.iter().map(row).collect::<Vec<_>>()),
-            Format::Json => json::line(&links),
+            Format::Json => json::array(links.into_iter().map(Mirror::of)),
         })
     }
 }
@@ -72,7 +73,7 @@ impl DescribeLink {
         let link = describe(&mut connect(&self.bootstrap)?, &self.name)?;
         show(&match self.format {
             Format::Text => text(&link),
-            Format::Json => json::line(&link),
+            Format::Json => json::line(&Mirror::of(link)),
         })
     }
 }

@@ -14,6 +14,7 @@ use streambus_mirror::{
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
+use streambus_operations::results::MirrorSwitch;
 use streambus_settings::units::parse_duration;
 use streambus_streams::recovery::void_after_rewind;
 use streambus_terminal::Format;
@@ -286,7 +287,12 @@ impl VerifyLink {
     }
 }
 
-fn show_switches(report: &SwitchReport, format: Format, dry_run: bool) -> Result<(), CliError> {
+fn show_switches(
+    name: &str,
+    report: &SwitchReport,
+    format: Format,
+    dry_run: bool,
+) -> Result<(), CliError> {
     let all = &report.partitions;
     tell(&report.notes, &report.not_carried);
     let row = |one: &PartitionSwitch| {
@@ -320,10 +326,7 @@ fn show_switches(report: &SwitchReport, format: Format, dry_run: bool) -> Result
     ];
     show(&match format {
         Format::Text => table(&heads, &all.iter().map(row).collect::<Vec<_>>()),
-        Format::Json => json::line(&json::WithDryRun {
-            result: report,
-            dry_run,
-        }),
+        Format::Json => json::line(&MirrorSwitch::of(name, report.clone(), dry_run)),
     })
 }
 
@@ -352,7 +355,7 @@ impl PromoteLink {
             succeeded(&await_job(client, name, id)?).inspect_err(|_| tell(&link.notes, &[]))?;
         }
         let all = promotion(client, name, request.topics)?;
-        show_switches(&all, self.format, self.dry_run)?;
+        show_switches(name, &all, self.format, self.dry_run)?;
         done(
             self.dry_run,
             ("promoted", "promote"),
@@ -384,7 +387,7 @@ impl FailOver {
             void_queries: &|client, topics| void_after_rewind(client, topics, dry_run),
         };
         let all = failover.run(client)?;
-        show_switches(&all, self.format, dry_run)?;
+        show_switches(&self.name, &all, self.format, dry_run)?;
         done(
             dry_run,
             ("failed over", "fail over"),
