@@ -7,7 +7,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::nodes::ids;
 use streambus_operations::reassignments::Holders;
-use streambus_operations::results::broker_numbers;
+use streambus_operations::results::{PartitionView, broker_numbers};
 use streambus_operations::{reassignments, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -112,10 +112,9 @@ impl PartitionCommand {
 #[derive(Serialize)]
 struct ListedPartition<'a> {
     topic: &'a str,
-    partition: i32,
-    leader: Option<i32>,
-    replicas: Vec<i32>,
-    in_sync: Vec<i32>,
+    /// Without offsets and size, so that the command waits for no leader.
+    #[serde(flatten)]
+    view: PartitionView,
     /// The replicas that a reassignment adds.
     moves_to: Option<Vec<i32>>,
 }
@@ -126,10 +125,7 @@ fn to_json<'a>(topics: &[Topic], adding: impl Fn(&Topic, i32) -> Option<&'a [Bro
     for topic in topics {
         rows.extend(topic.partitions.values().map(|partition| ListedPartition {
             topic: &topic.name,
-            partition: partition.index,
-            leader: partition.leader.map(|leader| leader.0),
-            replicas: broker_numbers(&partition.replicas),
-            in_sync: broker_numbers(&partition.in_sync),
+            view: PartitionView::of(partition, &[]),
             moves_to: adding(topic, partition.index).map(broker_numbers),
         }));
     }

@@ -12,6 +12,7 @@ mod plans;
 mod pushes;
 mod settings;
 mod tenants;
+mod topics;
 mod transactions;
 
 pub use acls::{AclOperation, AclRule, Explanation, PatternType, Permission, ResourceType};
@@ -21,9 +22,12 @@ pub use health::ClusterHealth;
 pub use mirrors::{Mirror, MirrorSwitch};
 pub use missing::Missing;
 pub use nodes::{Disk, DiskView, NodeProblem, NodeVersions, NodeView};
-pub use partitions::{PartitionName, PlannedMove, TierView, broker_numbers};
+pub use partitions::{
+    PartitionName, PartitionView, PlannedMove, TierView, Trimmed, broker_numbers,
+};
 pub use plans::{DiskChange, Rebalance};
 pub use pushes::{ClientFigures, ClientMetric, ClientReport, ClientReports, NodeClients, SlowPart};
 pub use settings::Setting;
 pub use tenants::{Tenant, TenantQuotas, TenantStats};
+pub use topics::TopicSummary;
 pub use transactions::{Hanging, TransactionDetails, TransactionSummary};

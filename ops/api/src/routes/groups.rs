@@ -100,9 +100,8 @@ async fn list_groups(
         });
         let page = if by_lag {
             let most = |one: &GroupSummary| {
-                one.uncommitted
-                    .0
-                    .saturating_add(one.lag.as_ref().map_or(0, |lag| lag.0))
+                let uncommitted = one.uncommitted.map_or(0, |records| records.0);
+                uncommitted.saturating_add(one.lag.map_or(0, |lag| lag.0))
             };
             paging.in_order(summaries, |one| padded(most(one)) + &one.id, descends)?
         } else if descends {

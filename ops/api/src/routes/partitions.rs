@@ -1,7 +1,7 @@
 //! The partitions of a topic.
 
 use axum::response::Response;
-use serde::{Deserialize, Serialize};
+use serde::Deserialize;
 use streambus_client::blocking::{Client, LogRanges};
 use streambus_client::gathered::Gathered;
 use streambus_client::partition::TopicPartition;
@@ -10,11 +10,12 @@ use streambus_operations::int64::Int64;
 use streambus_operations::nodes::Node;
 use streambus_operations::partitions::Sizes;
 use streambus_operations::preview::Preview;
+use streambus_operations::results::{PartitionView, Trimmed};
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{BrokerId, Offset};
-use utoipa::{IntoParams, ToSchema};
+use streambus_proto::ids::Offset;
+use utoipa::IntoParams;
 use utoipa_axum::routes;
 
 use crate::page::{Page, Paging, padded};
@@ -27,31 +28,6 @@ pub(super) fn routes() -> Routes {
         .routes(routes!(list_partitions))
         .routes(routes!(get_partition))
         .routes(routes!(delete_records))
-}
-
-#[derive(Serialize, ToSchema)]
-struct PartitionView {
-    partition: i32,
-    /// The broker that leads it.
-    leader: Option<i32>,
-    leader_epoch: i32,
-    /// The preferred leader is the first.
-    replicas: Vec<ReplicaView>,
-    /// The offset of its first record. Null if no leader answers.
-    start_offset: Option<Int64>,
-    /// The offset after its last committed record.
-    end_offset: Option<Int64>,
-    /// On the leader's disk, without what only the store has. Null without Describe on the cluster.
-    size_bytes: Option<i64>,
-}
-
-#[derive(Serialize, ToSchema)]
-struct ReplicaView {
-    broker: i32,
-    /// Null without Describe on the cluster.
-    node: Option<i32>,
-    core: Option<i32>,
-    in_sync: bool,
 }
 
 /// The sizes of partitions. There are none for a caller who may not describe the cluster.
@@ -97,25 +73,12 @@ fn views(
     } else {
         Vec::new()
     };
-    let views = some.iter().zip(&names).map(|(one, name)| {
-        let replica = |id: &BrokerId| {
-            let node = nodes.iter().find(|node| node.ids.contains(id));
-            ReplicaView {
-                broker: id.0,
-                node: node.map(|node| node.number),
-                core: node.map(|node| id.0 - node.ids.start.0),
-                in_sync: one.in_sync.contains(id),
-            }
-        };
-        PartitionView {
-            partition: one.index,
-            leader: one.leader.map(|id| id.0),
-            leader_epoch: one.leader_epoch.0,
-            replicas: one.replicas.iter().map(replica).collect(),
-            start_offset: ranges.get(name).map(|range| Int64(range.start.0)),
-            end_offset: ranges.get(name).map(|range| Int64(range.end.0)),
-            size_bytes: sizes.get(name).copied(),
-        }
+    let views = some.iter().zip(&names).map(|(partition, name)| {
+        let mut view = PartitionView::of(partition, &nodes);
+        view.start_offset = ranges.get(name).map(|range| Int64(range.start.0));
+        view.end_offset = ranges.get(name).map(|range| Int64(range.end.0));
+        view.size_bytes = sizes.get(name).copied();
+        view
     });
     Ok(Gathered::new(views.collect(), gaps))
 }
@@ -155,15 +118,6 @@ struct TrimQuery {
     /// The offset of the first record that stays.
     #[param(minimum = 0)]
     before: i64,
-}
-
-#[derive(Serialize, ToSchema)]
-struct Trimmed {
-    dry_run: bool,
-    start_offset: Int64,
-    /// What would be destroyed. Only a dry run has it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    preview: Option<Preview>,
 }
 
 /// Delete the oldest records of a partition.

@@ -13,7 +13,7 @@ use streambus_operations::acls::protection_of;
 use streambus_operations::int64::Int64;
 use streambus_operations::partitions::Sizes;
 use streambus_operations::preview::Preview;
-use streambus_operations::results::Missing;
+use streambus_operations::results::{Missing, TopicSummary};
 use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::TopicEdit;
 use streambus_operations::{partitions, resize, topics};
@@ -37,33 +37,6 @@ pub(super) fn routes() -> Routes {
     Routes::new()
         .routes(routes!(list_topics, create_topic))
         .routes(routes!(get_topic, alter_topic, delete_topic))
-}
-
-#[derive(Serialize, ToSchema)]
-struct TopicSummary {
-    name: String,
-    /// It differs between two topics that had the same name.
-    id: String,
-    internal: bool,
-    /// Whether a service of the cluster keeps it. ACLs for `*` or a prefix cannot change it.
-    protected: bool,
-    partitions: usize,
-    /// The fewest replicas of a partition.
-    replication_factor: usize,
-    /// Partitions with replicas out of sync.
-    under_replicated: usize,
-    /// Partitions without a leader.
-    leaderless: usize,
-    /// Of one replica on disk, without what only the store has. Null if a leader does not answer,
-    /// or without Describe on the cluster.
-    size_bytes: Option<i64>,
-    /// For each second. The rates are null unless `load` is asked for, and for tenants.
-    bytes_in: Option<f64>,
-    bytes_out: Option<f64>,
-    records_in: Option<f64>,
-    /// Of the slowest group that the caller may describe, up to ten seconds ago.
-    /// Null like the rates, and without a group.
-    lag: Option<f64>,
 }
 
 fn sizes_of(client: &mut Client, topics: &[&Topic]) -> Result<(Sizes, Vec<Gap>), ApiError> {
@@ -91,24 +64,14 @@ fn is_of_service(session: &Session, topic: &str) -> bool {
 
 fn summary(topic: &Topic, protected: bool, sizes: &Sizes, loads: &Loads) -> TopicSummary {
     let load = loads.get(&*topic.name);
-    let all = || topic.partitions.values();
-    TopicSummary {
-        name: topic.name.to_string(),
-        id: topic.id.to_string(),
-        internal: topic.is_internal,
-        protected,
-        partitions: topic.partitions.len(),
-        replication_factor: factor(topic),
-        under_replicated: all()
-            .filter(|one| one.in_sync.len() < one.replicas.len())
-            .count(),
-        leaderless: all().filter(|one| one.leader.is_none()).count(),
-        size_bytes: partitions::total_size(topic, sizes),
-        bytes_in: load.map(|it| it.bytes_in),
-        bytes_out: load.map(|it| it.bytes_out),
-        records_in: load.map(|it| it.records_in),
-        lag: load.and_then(|it| it.lag),
-    }
+    let mut summary = TopicSummary::of(topic);
+    summary.protected = Some(protected);
+    summary.size_bytes = partitions::total_size(topic, sizes);
+    summary.bytes_in = load.map(|it| it.bytes_in);
+    summary.bytes_out = load.map(|it| it.bytes_out);
+    summary.records_in = load.map(|it| it.records_in);
+    summary.lag = load.and_then(|it| it.lag);
+    summary
 }
 
 #[derive(Deserialize, IntoParams)]

@@ -8,6 +8,7 @@ use streambus_client::blocking::{Client, ListedGroup};
 use streambus_client::gathered::Gap;
 use streambus_operations::groups::{Group, GroupFilter};
 use streambus_operations::preview::Preview;
+use streambus_operations::results::GroupSummary;
 use streambus_operations::{ErrorKind, groups};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -44,8 +45,12 @@ impl ListGroups {
         };
         let (groups, mut gaps) = filter.list(client)?.partial();
         let measured = if self.no_lag { &[][..] } else { &groups };
-        let lags = lags_of(client, measured, &mut gaps)?;
-        print(&listed(&groups, &lags, self.format)).map_err(CliError::Output)?;
+        let measurements = measure(client, measured, &mut gaps)?;
+        let text = match self.format {
+            Format::Text => to_text(&groups, &measurements.lags),
+            Format::Json => to_json(&groups, measurements.summaries),
+        };
+        print(&text).map_err(CliError::Output)?;
         gaps::check(&gaps)
     }
 }
@@ -53,11 +58,19 @@ impl ListGroups {
 /// By group: the lag if it is known, and whether it leaves out partitions.
 type Lags = BTreeMap<String, (u64, bool)>;
 
-fn lags_of(
+/// What is known about the groups that could be described.
+#[derive(Default)]
+struct Measurements {
+    lags: Lags,
+    /// By group.
+    summaries: BTreeMap<String, GroupSummary>,
+}
+
+fn measure(
     client: &mut Client,
     listed: &[ListedGroup],
     gaps: &mut Vec<Gap>,
-) -> Result<Lags, CliError> {
+) -> Result<Measurements, CliError> {
     let ids: Vec<String> = listed.iter().map(|group| group.id.clone()).collect();
     let ((found, hidden), undescribed) = Group::gather(client, &ids).partial();
     for gap in hidden {
@@ -67,62 +80,58 @@ fn lags_of(
         .with_patience(BRIEF_PATIENCE, |it| Group::ranges(it, &found))?
         .partial();
     gaps.extend(undescribed.into_iter().chain(unknown));
-    let lags = found.into_iter().filter_map(|group| {
+    let mut measurements = Measurements::default();
+    for group in found {
+        let id = &group.description.id;
         let progress = group.progress_in(&ranges);
         let is_partial =
             progress.iter().any(|one| one.latest.is_none()) || groups::uncommitted(&progress) > 0;
-        Some((
-            group.description.id,
-            (groups::lags(&progress)?.0, is_partial),
-        ))
-    });
-    Ok(lags.collect())
+        if let Some((lag, _)) = groups::lags(&progress) {
+            measurements.lags.insert(id.clone(), (lag, is_partial));
+        }
+        let summary = GroupSummary::of(&group.description, &progress);
+        measurements.summaries.insert(id.clone(), summary);
+    }
+    Ok(measurements)
 }
 
-/// Has fewer fields than the REST API's summary, because `--no-lag` describes no group.
+fn to_text(groups: &[ListedGroup], lags: &Lags) -> String {
+    let rows = groups.iter().map(|group| {
+        let lag = match lags.get(&group.id) {
+            None => "-".to_owned(),
+            Some((lag, false)) => lag.to_string(),
+            Some((lag, true)) => format!(">={lag}"),
+        };
+        vec![
+            group.id.clone(),
+            group.state.clone(),
+            group.kind.clone(),
+            lag,
+        ]
+    });
+    table(
+        &["GROUP", "STATE", "TYPE", "LAG"],
+        &rows.collect::<Vec<_>>(),
+    )
+}
+
 #[derive(Serialize)]
 struct GroupRow<'a> {
-    id: &'a str,
-    state: &'a str,
-    protocol: &'a str,
+    #[serde(flatten)]
+    summary: GroupSummary,
     protocol_type: &'a str,
-    lag: Option<u64>,
-    lag_is_partial: bool,
 }
 
-fn listed(groups: &[ListedGroup], lags: &Lags, format: Format) -> String {
-    match format {
-        Format::Text => {
-            let rows = groups.iter().map(|group| {
-                let lag = match lags.get(&group.id) {
-                    None => "-".to_owned(),
-                    Some((lag, false)) => lag.to_string(),
-                    Some((lag, true)) => format!(">={lag}"),
-                };
-                vec![
-                    group.id.clone(),
-                    group.state.clone(),
-                    group.kind.clone(),
-                    lag,
-                ]
-            });
-            table(
-                &["GROUP", "STATE", "TYPE", "LAG"],
-                &rows.collect::<Vec<_>>(),
-            )
-        }
-        Format::Json => json::array(groups.iter().map(|group| {
-            let (lag, is_partial) = lags.get(&group.id).copied().unzip();
-            GroupRow {
-                id: &group.id,
-                state: &group.state,
-                protocol: &group.kind,
-                protocol_type: &group.protocol_type,
-                lag,
-                lag_is_partial: is_partial == Some(true),
-            }
-        })),
+fn to_json(groups: &[ListedGroup], mut summaries: BTreeMap<String, GroupSummary>) -> String {
+    let mut rows = Vec::new();
+    for group in groups {
+        let described = summaries.remove(&group.id);
+        rows.push(GroupRow {
+            summary: described.unwrap_or_else(|| GroupSummary::of_listed(group)),
+            protocol_type: &group.protocol_type,
+        });
     }
+    json::line(&rows)
 }
 
 /// Delete groups that have no members, with their committed offsets.
@@ -190,7 +199,8 @@ mod tests {
 
     #[test]
     fn groups_are_listed() {
-        // Proves: both forms hold id, state and type (golden).
+        // Proves: both forms hold id, state and type. Without a description, the figures in JSON
+        // are null (golden).
         let group = ListedGroup {
             id: "billing".to_owned(),
             state: "Stable".to_owned(),
@@ -200,12 +210,14 @@ mod tests {
         let groups = [group];
         let lags = [("billing".to_owned(), (7, true))].into();
         assert_eq!(
-            listed(&groups, &lags, Format::Text),
+            to_text(&groups, &lags),
             "GROUP    STATE   TYPE     LAG\nbilling  Stable  classic  >=7\n"
         );
         assert_eq!(
-            listed(&groups, &lags, Format::Json),
-            "[{\"id\":\"billing\",\"lag\":7,\"lag_is_partial\":true,\"protocol\":\"classic\",\"protocol_type\":\"consumer\",\"state\":\"Stable\"}]\n"
+            to_json(&groups, BTreeMap::new()),
+            "[{\"id\":\"billing\",\"lag\":null,\"lag_is_partial\":false,\"lag_max\":null,\
+             \"member_count\":null,\"protocol\":\"classic\",\"protocol_type\":\"consumer\",\
+             \"state\":\"Stable\",\"topics\":null,\"uncommitted\":null}]\n"
         );
     }
 }

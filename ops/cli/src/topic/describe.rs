@@ -8,7 +8,8 @@ use streambus_client::blocking::{Client, ConfigEntry, ConfigResource};
 use streambus_client::gathered::{Gap, Gathered};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{Partition, Topic};
-use streambus_operations::results::{self, Missing, broker_numbers};
+use streambus_operations::int64::Int64;
+use streambus_operations::results::{self, Missing, PartitionView, TopicSummary};
 use streambus_operations::topics::Shortfall;
 use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
@@ -69,17 +70,6 @@ fn replicas(topic: &Topic) -> usize {
     topic.replication_factor().unwrap_or(0)
 }
 
-/// The fields of the REST API's summary that need only the metadata.
-#[derive(Serialize)]
-struct TopicRow<'a> {
-    name: &'a str,
-    id: String,
-    internal: bool,
-    partitions: usize,
-    /// The most replicas of a partition.
-    replication_factor: usize,
-}
-
 fn listed(topics: &[Topic], format: Format) -> String {
     match format {
         Format::Text => {
@@ -96,13 +86,7 @@ fn listed(topics: &[Topic], format: Format) -> String {
                 &rows.collect::<Vec<_>>(),
             )
         }
-        Format::Json => json::array(topics.iter().map(|topic| TopicRow {
-            name: &topic.name,
-            id: topic.id.to_string(),
-            internal: topic.is_internal,
-            partitions: topic.partitions.len(),
-            replication_factor: replicas(topic),
-        })),
+        Format::Json => json::array(topics.iter().map(TopicSummary::of)),
     }
 }
 
@@ -379,12 +363,13 @@ fn to_text(
     sections.iter().map(text).collect()
 }
 
+/// Joins what the REST API has in three routes: the topic, its partitions and its settings.
 #[derive(Serialize)]
 struct DescribedTopic<'a> {
     name: &'a str,
     id: String,
     internal: bool,
-    partitions: Vec<DescribedPartition>,
+    partitions: Vec<PartitionView>,
     settings: Vec<results::Setting>,
     #[serde(skip_serializing_if = "Option::is_none")]
     write_caching_note: Option<String>,
@@ -394,18 +379,6 @@ struct DescribedTopic<'a> {
     waiting_for_nodes: &'a [Shortfall],
     #[serde(skip_serializing_if = "Vec::is_empty")]
     missing: Vec<Missing>,
-}
-
-#[derive(Serialize)]
-struct DescribedPartition {
-    partition: i32,
-    leader: Option<i32>,
-    leader_epoch: i32,
-    replicas: Vec<i32>,
-    in_sync: Vec<i32>,
-    start_offset: Option<i64>,
-    end_offset: Option<i64>,
-    size_bytes: Option<u64>,
 }
 
 /// `defaults` has the values that the topic would have without its own settings.
@@ -418,17 +391,11 @@ fn to_json(
     gaps: &[Gap],
 ) -> String {
     let partitions = partitions.iter().map(|details| {
-        let partition = &details.partition;
-        DescribedPartition {
-            partition: partition.index,
-            leader: partition.leader.map(|leader| leader.0),
-            leader_epoch: partition.leader_epoch.0,
-            replicas: broker_numbers(&partition.replicas),
-            in_sync: broker_numbers(&partition.in_sync),
-            start_offset: details.earliest,
-            end_offset: details.latest,
-            size_bytes: details.size_bytes,
-        }
+        let mut view = PartitionView::of(&details.partition, &[]);
+        view.start_offset = details.earliest.map(Int64);
+        view.end_offset = details.latest.map(Int64);
+        view.size_bytes = details.size_bytes.map(u64::cast_signed);
+        view
     });
     let settings = configs.iter().map(|config| {
         let mut setting = results::Setting::of(config.clone());
@@ -500,8 +467,10 @@ mod tests {
         );
         assert_eq!(
             listed(&[topic()], Format::Json),
-            "[{\"id\":\"AAAAAAAAAAAAAAAAAAAAAA\",\"internal\":false,\"name\":\"orders\",\
-             \"partitions\":1,\"replication_factor\":2}]\n"
+            "[{\"bytes_in\":null,\"bytes_out\":null,\"id\":\"AAAAAAAAAAAAAAAAAAAAAA\",\
+             \"internal\":false,\"lag\":null,\"leaderless\":0,\"name\":\"orders\",\
+             \"partitions\":1,\"protected\":null,\"records_in\":null,\"replication_factor\":2,\
+             \"size_bytes\":null,\"under_replicated\":1}]\n"
         );
     }
 
@@ -538,6 +507,9 @@ mod tests {
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);
+        let follower = &value["partitions"][0]["replicas"][1];
+        assert_eq!(follower["broker"], 2);
+        assert_eq!(follower["in_sync"], false);
         assert_eq!(value["partitions"][0]["start_offset"], 3);
         assert_eq!(
             value["partitions"][0].get("end_offset"),

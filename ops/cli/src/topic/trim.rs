@@ -3,9 +3,11 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 use streambus_client::blocking::Offsets;
+use streambus_operations::int64::Int64;
 use streambus_operations::partitions;
 use streambus_operations::position::Position;
 use streambus_operations::preview::Preview;
+use streambus_operations::results::Trimmed;
 use streambus_operations::topics;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -49,7 +51,8 @@ pub(super) struct Trim {
 struct TrimmedPartition {
     partition: i32,
     old_start: i64,
-    new_start: i64,
+    #[serde(flatten)]
+    result: Trimmed,
 }
 
 impl Trim {
@@ -81,7 +84,11 @@ impl Trim {
             rows.push(TrimmedPartition {
                 partition: one.index,
                 old_start: old[one].0,
-                new_start: start.0,
+                result: Trimmed {
+                    dry_run: !trims,
+                    start_offset: Int64(start.0),
+                    preview: None,
+                },
             });
             Ok(())
         });
@@ -99,7 +106,7 @@ impl Trim {
                     vec![
                         row.partition.to_string(),
                         row.old_start.to_string(),
-                        row.new_start.to_string(),
+                        row.result.start_offset.0.to_string(),
                     ]
                 });
                 table(

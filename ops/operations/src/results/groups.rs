@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde::Serialize;
-use streambus_client::blocking::GroupDescription;
+use streambus_client::blocking::{GroupDescription, ListedGroup};
 use streambus_client::gathered::Gap;
 use streambus_proto::inserted::Inserted;
 use utoipa::ToSchema;
@@ -14,6 +14,8 @@ use crate::int64::Int64;
 use crate::seek::OffsetChange;
 
 /// A group with its lag.
+// The REST API describes each group that it shows, so its schema requires `member_count`, `topics`
+// and `uncommitted`. They are null only in `group list`.
 #[derive(Serialize, ToSchema)]
 pub struct GroupSummary {
     /// The group's id.
@@ -21,9 +23,11 @@ pub struct GroupSummary {
     /// Kafka's name, such as `Stable` or `Empty`.
     state: String,
     /// `classic`, `consumer` or `share`.
-    protocol: &'static str,
-    member_count: usize,
-    topics: Vec<String>,
+    protocol: String,
+    #[schema(value_type = usize, required = true)]
+    member_count: Option<usize>,
+    #[schema(value_type = Vec<String>, required = true)]
+    topics: Option<Vec<String>>,
     /// The records that it has not read. Null if it has committed no offset.
     pub lag: Option<Int64>,
     /// The largest lag in one partition.
@@ -32,7 +36,8 @@ pub struct GroupSummary {
     lag_is_partial: bool,
     /// The records of partitions that a member reads without a committed offset. Up to this many
     /// add to the lag.
-    pub uncommitted: Int64,
+    #[schema(value_type = Int64, required = true)]
+    pub uncommitted: Option<Int64>,
 }
 
 /// A group with its lag and its members.
@@ -95,15 +100,30 @@ impl GroupSummary {
         GroupSummary {
             id: group.id.clone(),
             state: group.state.clone(),
-            protocol: group.kind,
-            member_count: group.members.len(),
-            topics: topics.into_iter().map(str::to_owned).collect(),
+            protocol: group.kind.to_owned(),
+            member_count: Some(group.members.len()),
+            topics: Some(topics.into_iter().map(str::to_owned).collect()),
             lag: lag.map(Int64::saturating),
             lag_max: lag_max.map(Int64::saturating),
-            uncommitted: Int64::saturating(uncommitted(progress)),
+            uncommitted: Some(Int64::saturating(uncommitted(progress))),
             lag_is_partial: progress
                 .iter()
                 .any(|one| one.committed.is_some() && one.latest.is_none()),
+        }
+    }
+
+    /// The result for a group that is listed, but not described.
+    pub fn of_listed(group: &ListedGroup) -> GroupSummary {
+        GroupSummary {
+            id: group.id.clone(),
+            state: group.state.clone(),
+            protocol: group.kind.clone(),
+            member_count: None,
+            topics: None,
+            lag: None,
+            lag_max: None,
+            lag_is_partial: false,
+            uncommitted: None,
         }
     }
 }

@@ -3,11 +3,14 @@
 use serde::{Deserialize, Serialize};
 use streambus_client::blocking::TierStatus;
 use streambus_client::partition::TopicPartition;
+use streambus_client::router::Partition;
 use streambus_proto::ids::BrokerId;
 use utoipa::ToSchema;
 
 use crate::PlannedReassignment;
 use crate::int64::Int64;
+use crate::nodes::Node;
+use crate::preview::Preview;
 
 /// A partition, and its brokers before and after a move.
 #[derive(Serialize, ToSchema)]
@@ -74,6 +77,69 @@ impl PartitionName {
 /// Broker ids as the numbers of JSON.
 pub fn broker_numbers(brokers: &[BrokerId]) -> Vec<i32> {
     brokers.iter().map(|id| id.0).collect()
+}
+
+/// A partition with its replicas, its offsets and its size.
+#[derive(Serialize, ToSchema)]
+pub struct PartitionView {
+    partition: i32,
+    /// The broker that leads it.
+    leader: Option<i32>,
+    leader_epoch: i32,
+    /// The preferred leader is the first.
+    replicas: Vec<ReplicaView>,
+    /// The offset of its first record. Null if no leader answers.
+    pub start_offset: Option<Int64>,
+    /// The offset after its last committed record.
+    pub end_offset: Option<Int64>,
+    /// On the leader's disk, without what only the store has. Null without Describe on the cluster.
+    pub size_bytes: Option<i64>,
+}
+
+#[derive(Serialize, ToSchema)]
+struct ReplicaView {
+    broker: i32,
+    /// Null without Describe on the cluster.
+    node: Option<i32>,
+    core: Option<i32>,
+    in_sync: bool,
+}
+
+impl PartitionView {
+    /// What the metadata says about a partition, without offsets and size. A replica has a `node`
+    /// and a `core` only if its node is among `nodes`.
+    pub fn of(partition: &Partition, nodes: &[Node]) -> PartitionView {
+        let replicas = partition.replicas.iter().map(|id| {
+            let node = nodes.iter().find(|node| node.ids.contains(id));
+            ReplicaView {
+                broker: id.0,
+                node: node.map(|node| node.number),
+                core: node.map(|node| id.0 - node.ids.start.0),
+                in_sync: partition.in_sync.contains(id),
+            }
+        });
+        PartitionView {
+            partition: partition.index,
+            leader: partition.leader.map(|id| id.0),
+            leader_epoch: partition.leader_epoch.0,
+            replicas: replicas.collect(),
+            start_offset: None,
+            end_offset: None,
+            size_bytes: None,
+        }
+    }
+}
+
+/// A partition whose oldest records were deleted.
+#[derive(Serialize, ToSchema)]
+pub struct Trimmed {
+    /// Whether the deletion was only checked.
+    pub dry_run: bool,
+    /// The offset of the first record that stays.
+    pub start_offset: Int64,
+    /// What would be destroyed. Only a dry run has it.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub preview: Option<Preview>,
 }
 
 /// Where a partition's records are.
