@@ -12,13 +12,15 @@ use streambus_harness::http::Http;
 use streambus_harness::metrics::{counter, scrape};
 use streambus_harness::site::Site;
 use streambus_proto::error_code::ErrorCode;
+use streambus_proto::messages::fetch_request::{FetchPartition, FetchTopic};
 use streambus_proto::messages::produce_request::{PartitionProduceData, TopicProduceData};
-use streambus_proto::messages::{Message, ProduceRequest, ProduceResponse};
+use streambus_proto::messages::{FetchRequest, Message, ProduceRequest, ProduceResponse};
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_proto::wire::{Reader, Records};
 use streambus_shards::wall_ms;
 
 use crate::PROGRAM;
+use crate::cli::good;
 use crate::overload::{FETCH, greedy};
 use crate::process::{Broker, eventually, peak_resident, resident, resident_data};
 use crate::wire::Wire;
@@ -93,6 +95,14 @@ fn errors(address: SocketAddr, request: &[u8]) -> Option<Vec<(ErrorCode, String)
     Some(errors.collect())
 }
 
+#[track_caller]
+fn assert_within_memory(broker: &Broker) {
+    // The kernel can drop the pages of the program itself.
+    let of_files = resident(broker.id()).saturating_sub(resident_data(broker.id()));
+    let peak = peak_resident(broker.id()) - of_files;
+    assert!(peak < MEMORY_BYTES, "{} MiB", peak >> 20);
+}
+
 #[test]
 fn a_small_node_slows_large_producers_and_stays_within_its_memory() {
     // 32 clients send 10 MB each at the same time, which is more than the node has.
@@ -108,12 +118,44 @@ fn a_small_node_slows_large_producers_and_stays_within_its_memory() {
             scope.spawn(|| assert_eq!(errors(address, &request), Some(Vec::new())));
         }
     });
-    // The kernel can drop the pages of the program itself.
-    let of_files = resident(broker.id()).saturating_sub(resident_data(broker.id()));
-    let peak = peak_resident(broker.id()) - of_files;
-    assert!(peak < MEMORY_BYTES, "{} MiB", peak >> 20);
+    assert_within_memory(&broker);
     let limit = counter(&scrape(broker.admin), "streambus_memory_limit_bytes");
     assert_eq!(limit, MEMORY_BYTES);
+}
+
+#[test]
+fn many_readers_of_large_batches_on_the_disk_stay_within_the_memory() {
+    // 40 clients ask for another batch of 10 MB each, and read nothing.
+    const READERS: i64 = 40;
+    let home = tempfile::tempdir().unwrap();
+    let broker = small_node(home.path());
+    let alter = ["topic", "alter", "bulk", "-c", "max.message.bytes=11000000"];
+    good(broker.core, &alter, b"");
+    let large = request(&batch(Codec::None, wall_ms(), &vec![7; 10_000_000]), 1);
+    for _ in 0..READERS {
+        assert_eq!(errors(broker.core, &large), Some(Vec::new()));
+    }
+    let mut readers: Vec<Wire> = (0..READERS).map(|_| Wire::connect(broker.core)).collect();
+    for (fetch_offset, reader) in (0..).zip(&mut readers) {
+        let partition = FetchPartition {
+            fetch_offset,
+            partition_max_bytes: 1 << 20,
+            ..FetchPartition::default()
+        };
+        let topic = FetchTopic {
+            topic: "bulk".into(),
+            partitions: vec![partition].into(),
+            ..FetchTopic::default()
+        };
+        let fetch = FetchRequest {
+            min_bytes: 1,
+            topics: vec![topic].into(),
+            ..greedy("bulk", 1, 1, 1_000)
+        };
+        reader.send(&fetch, FETCH).unwrap();
+    }
+    std::thread::sleep(Duration::from_secs(3));
+    assert_within_memory(&broker);
 }
 
 #[test]

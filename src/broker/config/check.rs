@@ -266,7 +266,7 @@ impl LoadedConfig {
 
     /// No two listeners may use the same port of an address. Ports that the system chooses can't
     /// clash. If the core count is automatic, only the first core is checked here; a clash on
-    /// another core is a bind error.
+    /// another core is found when the addresses are bound.
     fn check_ports(&self) -> Result<(), ConfigError> {
         let mut taken: Vec<(u16, &str, String)> = Vec::new();
         for (name, listener) in &self.config.listeners {
@@ -298,11 +298,16 @@ impl LoadedConfig {
     }
 }
 
-/// Whether sockets on these hosts may take the same connections. One on `::` takes IPv4 too.
+/// Whether sockets on these hosts may take the same connections. A name may stand for any address.
 fn may_overlap(one: &str, other: &str) -> bool {
     let (Ok(one), Ok(other)) = (one.parse::<IpAddr>(), other.parse::<IpAddr>()) else {
         return true;
     };
+    hosts_overlap(one, other)
+}
+
+/// Whether sockets on these addresses take the same connections. One on `::` takes IPv4 too.
+pub fn hosts_overlap(one: IpAddr, other: IpAddr) -> bool {
     let one = one.to_canonical();
     let other = other.to_canonical();
     let covers = |wide: IpAddr, narrow: IpAddr| {

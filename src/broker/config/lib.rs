@@ -23,7 +23,7 @@ mod tests;
 mod topology;
 mod variables;
 
-pub use check::LANES_MAX;
+pub use check::{LANES_MAX, hosts_overlap};
 pub use cores::{CONTROL_CPU_FILE, CORE_MEMORY_BYTES, CorePlan, node_memory_bytes};
 pub use kafka_file::import_kafka_file;
 pub use load::{LoadedConfig, load};

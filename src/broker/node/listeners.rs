@@ -5,6 +5,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_broker_config::hosts_overlap;
 use streambus_broker_kafka::{Broker, CorePort, InProcessEntry, ListenerPlan, accept};
 use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint, FIRST_VERSION};
 use streambus_settings::Config;
@@ -131,9 +132,7 @@ fn refuse_shared_ports(config: &Config, taken: &TakenAddresses) -> Result<(), No
 
 /// Whether only one of two sockets can listen. Port 0 lets the kernel choose a free one.
 fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
-    let has_wildcard = one.ip().is_unspecified() || other.ip().is_unspecified();
-    let shares_host = one.ip() == other.ip() || (has_wildcard && one.is_ipv4() == other.is_ipv4());
-    one.port() != 0 && one.port() == other.port() && shares_host
+    one.port() != 0 && one.port() == other.port() && hosts_overlap(one.ip(), other.ip())
 }
 
 /// Binds the addresses for other nodes.

@@ -51,8 +51,6 @@ const LEADERS_FROM: i16 = 16;
 /// The replica id of tools that compare replicas, such as `kafka-replica-verification`.
 const DEBUGGING_REPLICA: i32 = -2;
 
-/// What a read reserves for a first batch above its limit: the usual `max.message.bytes`.
-const FIRST_BATCH_BYTES: usize = 1 << 20;
 /// A waiting fetch costs as much as its partitions. `limits.parked_fetches_max` assumes this number
 /// of partitions per fetch.
 pub(super) const PARKED_PARTITIONS_EACH: usize = 10;
@@ -355,8 +353,9 @@ async fn read_once(
 ) -> Vec<ReadOutcome> {
     let reading = now();
     // Reserve the room before reading, so that concurrent reads do not count on the same room.
-    let may_exceed = items.first().is_some_and(|item| item.whole_first);
-    let reserved = bytes_max.max(usize::from(may_exceed) * FIRST_BATCH_BYTES);
+    // The first batch may exceed the limit, and its size is unknown until it is read.
+    let whole = items.iter().filter(|item| item.whole_first);
+    let reserved = bytes_max.max(call.batch_bytes_max(whole.map(|item| item.key.topic)));
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(reserved));
     let read = call.read(items, bytes_max).await;
     call.metrics()

@@ -135,6 +135,24 @@ impl<H: Host> Call<H> {
             .image(|image| image.topic_settings(topic).cleanup_policy.compact)
     }
 
+    /// The largest batch that any of these resolved topics accepts. 0 without a topic.
+    pub(crate) fn batch_bytes_max(&self, topics: impl Iterator<Item = TopicId>) -> usize {
+        let largest = self.broker.image(|image| {
+            let mut largest = 0;
+            let mut previous = None;
+            for id in topics {
+                // The partitions of a topic follow each other, so this saves most look-ups.
+                if previous.replace(id) != Some(id)
+                    && let Some(topic) = image.topic_by_id(id)
+                {
+                    largest = largest.max(image.topic_settings(topic).message_max_bytes);
+                }
+            }
+            largest
+        });
+        largest.min(self.broker.config().limits.request_bytes_max)
+    }
+
     /// All topics that the connection may see, sorted by name.
     pub fn topics(&self) -> Vec<Rc<Topic>> {
         let mut seen = Vec::new();
