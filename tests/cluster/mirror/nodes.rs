@@ -83,8 +83,8 @@ fn a_failover_that_cannot_read_its_cut_switches_nothing_unless_it_may_tear() {
     });
     let create_status = "topic create _mirrors -p 1 -r 1 -c cleanup.policy=compact";
     site.good(&line(&nodes[0], create_status));
-    let link = format!("mirror create dr --source=127.0.0.1:{}", source.port);
-    site.good(&line(&nodes[0], &link));
+    let create_link = format!("mirror create dr --source=127.0.0.1:{}", source.port);
+    site.good(&line(&nodes[0], &create_link));
     let wanted = records(source.broker(), "t");
     eventually("the topic is copied", || records(&nodes[0], "t") == wanted);
     let view = client(nodes[0].core).metadata(Some(&["_mirrors"])).unwrap();
