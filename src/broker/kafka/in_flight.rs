@@ -154,6 +154,7 @@ impl InFlight {
     pub(crate) fn see_through<T: 'static>(
         self: &Rc<Self>,
         bytes: usize,
+        request: &Charge,
         work: impl Future<Output = T> + 'static,
     ) -> ChargedWork<T> {
         let left_behind: Rc<RefCell<Option<Charge>>> = Rc::default();
@@ -168,6 +169,7 @@ impl InFlight {
             left_behind: seen,
             owner: Rc::clone(self),
             bytes,
+            has_turn: request.is_above_the_limit(),
         }
     }
 
@@ -219,12 +221,11 @@ impl InFlight {
         charge.turn_bytes += bytes;
     }
 
-    /// Counts a request whose client has disconnected. A large one may have had the turn, and keeps
-    /// it. Otherwise a client that times out and sends again would add one request after the other.
-    fn charge_abandoned(self: &Rc<Self>, bytes: usize) -> Charge {
+    /// Counts a request whose client has disconnected. If it had the turn, it keeps it. Otherwise a
+    /// client that times out and sends again would add one request after the other.
+    fn charge_abandoned(self: &Rc<Self>, bytes: usize, has_turn: bool) -> Charge {
         let mut charge = self.charge(bytes);
-        let is_short_of_room = self.is_crowded() || self.is_full();
-        if bytes > ORDINARY_REQUEST_BYTES && is_short_of_room {
+        if has_turn {
             self.count_for_turn(&mut charge, bytes);
         }
         charge
@@ -294,6 +295,7 @@ pub(crate) struct ChargedWork<T: 'static> {
     left_behind: Weak<RefCell<Option<Charge>>>,
     owner: Rc<InFlight>,
     bytes: usize,
+    has_turn: bool,
 }
 
 impl<T> Future for ChargedWork<T> {
@@ -307,7 +309,7 @@ impl<T> Future for ChargedWork<T> {
 impl<T> Drop for ChargedWork<T> {
     fn drop(&mut self) {
         if let Some(left_behind) = self.left_behind.upgrade() {
-            left_behind.replace(Some(self.owner.charge_abandoned(self.bytes)));
+            left_behind.replace(Some(self.owner.charge_abandoned(self.bytes, self.has_turn)));
         }
     }
 }

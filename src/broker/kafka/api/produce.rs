@@ -111,7 +111,7 @@ pub async fn produce(
     let hops = appending.leaves_core();
     let committing = if hops {
         let committed = appending.committed_in_stages();
-        PendingCommit::Remote(call.in_flight().see_through(frame.len(), committed))
+        PendingCommit::Remote(call.in_flight().see_through(frame.len(), charge, committed))
     } else {
         PendingCommit::Here(appending)
     };
