@@ -199,11 +199,21 @@ impl<'m> Sticky<'m> {
     /// Moves partitions from members with many to members with at least two fewer. Each move makes
     /// the numbers more equal, so this ends.
     fn balance(&mut self) {
+        // A member that has given partitions away may have room for those of one that the pass has
+        // already left. Without another pass, that move would cost the group two more rebalances.
+        while self.balance_once() {}
+    }
+
+    /// Visits the members, those with the most partitions first. Returns whether any has moved.
+    fn balance_once(&mut self) -> bool {
         let mut settled: BTreeSet<&str> = BTreeSet::new();
+        let mut has_moved = false;
         loop {
             let mut loads = self.loads.iter().rev();
             let most = loads.find(|(_, id)| !settled.contains(id)).copied();
-            let Some((load, from)) = most else { return };
+            let Some((load, from)) = most else {
+                return has_moved;
+            };
             let topics: BTreeSet<_> = { self.assigned[from].iter() }
                 .map(|partition| std::sync::Arc::clone(&partition.topic))
                 .inserted();
@@ -217,7 +227,8 @@ impl<'m> Sticky<'m> {
             };
             let mut own = self.assigned[from].iter();
             let moved = own.rfind(|partition| partition.topic == *topic).cloned();
-            let Some(moved) = moved else { return };
+            let Some(moved) = moved else { return has_moved };
+            has_moved = true;
             self.change(from, |own| own.remove(&moved));
             self.change(to, |own| own.insert(moved));
             // The receiver may have something for others now.
