@@ -385,7 +385,7 @@ mod tests {
              io        epoll\n  \
              data      ./streambus-data\n  \
              memory    up to 3.5 GiB for records under load, 100 MiB of it to cache recent records (storage.memtables_kept_bytes, for each lane)\n            \
-             up to 2.5 GiB for connections, requests and responses; 1 GiB in reserve\n  \
+             up to 2.5 GiB for connections, requests and responses; 1.0 GiB in reserve\n  \
              kafka     0.0.0.0:9092 (main, cores at 10092, 10093, 10094, 10095, ...)\n  \
              kafka     127.0.0.1:9093 (one, for tenant a, as one broker)\n  \
              admin     http://127.0.0.1:9644/health and /metrics\n  \

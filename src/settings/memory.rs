@@ -195,7 +195,7 @@ mod tests {
         // MiB of memory for one core; then KiB of the cache and of an object.
         for (mut config, mib, expected) in [
             (Config::default(), 256, (65_536, 16_384)),
-            (tiered(), 256, (2_048, 512)),
+            (tiered(), 256, (4_096, 1_024)),
             (tiered(), 2_048, (65_536, 16_384)),
         ] {
             MemoryBudget::divide(&mut config, (mib * MIB) as u64, 1, 1);

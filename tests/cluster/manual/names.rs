@@ -19,6 +19,7 @@ const OTHER_NAMES: &[&str] = &[
     "metadata.recovery.strategy",
     "share.acquire.mode",
     "share.version",
+    "sasl.username",
     "allow.everyone.if.no.acl.found",
     "auto.offset.reset",
     "batch.size",

@@ -199,7 +199,11 @@ fn old_entries_stay_in_memory_only_for_a_member_that_is_out_of_service() {
         };
         let registered = [0, 1, 2].map(|node| Change::NodeRegistered {
             node: NodeId(node),
-            registration: Registration::default(),
+            registration: Registration {
+                cores: 1,
+                lanes: 1,
+                ..Registration::default()
+            },
         });
         commit(&mut quorum, &registered).await;
         commit(&mut quorum, &[fenced(true)]).await;

@@ -21,8 +21,8 @@ pub(crate) struct GroupBeyondCuts {
     pub(crate) cuts: Offsets,
 }
 
-/// The groups of one tenant that have committed an offset beyond one of `cuts`, the offsets at which
-/// a failback truncates the partitions. The client must see the groups of that tenant.
+/// The groups of one tenant that have committed an offset beyond one of `cuts`, the offsets at
+/// which a failback truncates the partitions. The client must see the groups of that tenant.
 pub(crate) fn find_beyond_cuts(
     local: &mut Client,
     tenant: Option<&str>,
