@@ -158,7 +158,11 @@ pub(super) async fn take_over(scene: &Rc<Scene>, client: &Rc<Client>) -> Result<
                 );
                 return Err(Breach::liveness(what));
             }
-            sleep(client.config().retry_pause).await;
+            // A core with little memory gives a few records in each response. With a pause after
+            // each, the time would run out although the member makes progress.
+            if !matches!(polled, Ok(1..)) {
+                sleep(client.config().retry_pause).await;
+            }
         }
         member.leave().await;
         // The coordinator may move right now, because its preferred replica leads again.
