@@ -631,7 +631,9 @@ impl Fetcher {
         let source = self.sources.get_mut(&broker).expect("it has answered");
         while let Some((partition, _)) = asked.pop_first() {
             source.session.note_quiet(&partition);
-            let (partition, data, end) = (&partition, None, source.session.end(&partition));
+            let partition = &partition;
+            let data = None;
+            let end = source.session.end(partition);
             if let Some(end) = end {
                 // A seek has made the consumer forget it.
                 core.pass(partition, std::iter::empty(), end);
