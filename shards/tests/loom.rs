@@ -184,6 +184,7 @@ fn who_waits_for_a_message_is_always_woken() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn who_waits_for_room_is_always_woken() {
     // Proves the sign that a full ring leaves: a producer that waits for its bell after a refused
     // push hears of the next pop, as `Mesh::serve` does on both sides.

@@ -141,6 +141,7 @@ fn a_node_with_more_tables_than_descriptors_starts_and_serves() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn clients_of_many_cores_leave_storage_its_descriptors() {
     // Proves that a node refuses connections while each lane can still open new logs and tables.
     const CORES: i32 = 32;

@@ -238,6 +238,7 @@ fn give_much_to_tell(broker: &Broker, client: &mut Client) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn entries_cost_no_more_than_is_charged_for_them() {
     // Proves bounds for each served API and each array of its request. It sends the largest request
     // allowed and the largest that is answered, both made of the smallest entries. Memory grows by

@@ -201,6 +201,7 @@ fn every_command_that_reads_prints_json() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_closed_pipe_changes_no_exit_code() {
     // Proves it for the help, a usage error and a run of each command. Most commands that change
     // something lack their arguments here, and fail.

@@ -23,21 +23,25 @@ const DISKS: &str = "data.dirs=@data-3,@disk-3";
 const TURN: &str = "127.31.1.2:19540";
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn users_tenants_schemas_links_queries_and_backups_of_release_0_2_go_on() {
     go_on(&["0.2.0"], ["", ""], |_| {});
 }
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn services_share_groups_disks_and_backups_of_release_0_3_go_on() {
     go_on(&["0.3.0", "since-0.3.0"], ["", DISKS], check_disks);
 }
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn services_tiers_majorities_and_encrypted_backups_of_release_0_4_go_on() {
     go_on_with_tiers("0.4.0");
 }
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn conditions_subscriptions_and_services_of_release_0_5_go_on() {
     go_on_with_tiers("0.5.0");
 }

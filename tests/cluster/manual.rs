@@ -17,6 +17,7 @@ use self::page::Page;
 const PAGES_AT_ONCE: usize = 3;
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn the_examples_of_the_manual_work() {
     // Proves that each block marked `sh run` succeeds against the nodes of `streambus dev`.
     let mut pages = Page::all();

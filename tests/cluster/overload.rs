@@ -346,6 +346,7 @@ fn greedy_fetches_get_what_the_limits_allow() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn answers_from_many_cold_partitions_hold_little_and_leave_nothing() {
     // Proves that an answer of 10,000 small batches, each read from a table, holds what it is
     // charged and not a block for each batch, and that the memory comes back after clients that

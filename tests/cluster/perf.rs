@@ -80,6 +80,7 @@ fn a_comparison_of_two_listeners_has_a_ratio() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn groups_transactions_backlogs_and_backgrounds_are_verified() {
     let home = tempfile::tempdir().unwrap();
     let limit = [("STREAMBUS_LIMITS__CONNECTIONS_MAX", "100")];
@@ -160,6 +161,7 @@ fn a_sustained_rate_counts_the_last_sync_while_retention_deletes() {
 }
 
 #[test]
+#[ignore = "slow, and other work disturbs its times"]
 fn a_pause_of_the_runners_threads_is_the_machines_and_one_of_the_broker_is_not() {
     if !Path::new("/proc/self/schedstat").exists() {
         return skip("the kernel keeps no statistics of its scheduler");
@@ -239,6 +241,7 @@ fn a_failover_of_started_nodes_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_frozen_leader_and_a_rolling_restart_lose_nothing() {
     let home = tempfile::tempdir().unwrap();
     for scenario in ["frozen-leader --duration 1s", "rolling-restart"] {
@@ -253,6 +256,7 @@ fn a_frozen_leader_and_a_rolling_restart_lose_nothing() {
 }
 
 #[test]
+#[ignore = "slow, and other work disturbs its times"]
 fn a_sick_follower_delays_only_topics_that_wait_for_all() {
     let home = tempfile::tempdir().unwrap();
     let figure = |scenario: &str, quorum: &str, name: &str| {
@@ -271,6 +275,7 @@ fn a_sick_follower_delays_only_topics_that_wait_for_all() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_report_claims_no_sync_for_a_topic_that_caches() {
     let home = tempfile::tempdir().unwrap();
     for (flags, syncs) in [

@@ -259,6 +259,7 @@ fn a_query_that_keeps_ending_it_is_paused_and_the_others_go_on() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_query_whose_row_does_not_end_is_paused() {
     let site = Site::new(PROGRAM);
     let node = site.start(0, "node.cores=1");
@@ -274,6 +275,7 @@ fn a_query_whose_row_does_not_end_is_paused() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn joins_write_more_than_its_memory() {
     let site = Site::new(PROGRAM);
     let node = site.start(0, LITTLE_MEMORY);

@@ -119,28 +119,18 @@ fn files_stay_short() {
 }
 
 #[test]
-fn each_slow_test_exists() {
-    // Proves that no line of tests/slow.txt is stale, and that none leaves out a second test.
-    let text = fs::read_to_string(root().join("tests/slow.txt")).expect("the list exists");
-    let all: Vec<_> = FOLDERS.into_iter().flat_map(sources).collect();
-    let rows = text
-        .lines()
-        .filter(|line| !line.is_empty() && !line.starts_with('#'));
-    let names_one = |row: &&str| {
-        let name = row.rsplit([' ', ':']).next().unwrap_or_default();
-        let start = format!("fn {name}");
-        let whole = format!("#[test]\nfn {name}()");
-        let mut files = all.iter().filter(|source| source.text.contains(&start));
-        files
-            .next()
-            .is_some_and(|it| it.text.contains(&whole) && it.text.matches(&start).count() == 1)
-            && files.next().is_none()
-    };
-    let stale: Vec<String> = rows
-        .filter(|row| !names_one(row))
-        .map(str::to_owned)
-        .collect();
-    assert_none("tests/slow.txt must name exactly one test", &stale);
+fn only_slow_tests_are_ignored() {
+    // Proves that no failing test is hidden: `.ci/run --full` runs all ignored tests as slow ones.
+    let mut breaches = Vec::new();
+    for source in FOLDERS.into_iter().flat_map(sources) {
+        for (index, line) in source.text.lines().enumerate() {
+            let reason = line.trim_start().strip_prefix("#[ignore");
+            if reason.is_some_and(|reason| !reason.starts_with(" = \"slow")) {
+                breaches.push(format!("{}:{}", source.path, index + 1));
+            }
+        }
+    }
+    assert_none("mend the test, or mark it as slow", &breaches);
 }
 
 #[test]

@@ -17,6 +17,7 @@ use crate::PROGRAM;
 const PROMPTLY: Duration = Duration::from_secs(8);
 
 #[test]
+#[ignore = "slow"]
 fn no_caller_of_the_http_port_holds_up_another() {
     let bed = Bed::start(PROGRAM, "security.failed_login_delay_ms=5000");
     bed.tenant().good("topic create t -p 3 -r 3");

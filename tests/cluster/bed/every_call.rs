@@ -27,6 +27,7 @@ fn row_files() -> Vec<PathBuf> {
 }
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn each_row_succeeds() {
     let mut files = row_files();
     if let Some(only) = std::env::var_os(ONLY) {

@@ -22,6 +22,7 @@ use crate::security::logins::issuer_for;
 use crate::sql_process::{add_topics, await_row, store, write};
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
 fn each_guard_refuses_and_logs() {
     let bed = Bed::start(PROGRAM, "audit.output=topic");
     for login in ["etl", "ops", "ann", "shop/till"] {

@@ -18,6 +18,7 @@ use crate::PROGRAM;
 const STEP_BYTES: usize = 300_000;
 
 #[test]
+#[ignore = "slow"]
 fn keys_appends_schemas_and_connections_have_quotas() {
     let bed = Bed::start(PROGRAM, "");
     let quotas = format!(

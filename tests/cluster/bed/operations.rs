@@ -15,6 +15,7 @@ use crate::process::eventually;
 const GROUPS: usize = 12;
 
 #[test]
+#[ignore = "slow"]
 fn both_faces_agree_and_say_what_they_lack() {
     let settings = "groups.offsets_topic_replication_factor=1 limits.partitions_max=500";
     let bed = Bed::start(PROGRAM, settings);

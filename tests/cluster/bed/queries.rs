@@ -12,6 +12,7 @@ use crate::sql_process::{LONG, add_topics, await_answer, await_row, await_why, s
 const COUNTED: &str = "SELECT k, count(*) AS n FROM t GROUP BY k";
 
 #[test]
+#[ignore = "slow"]
 fn tenants_share_one_worker_and_operators_stop_their_queries() {
     let bed = Bed::stopped(crate::PROGRAM, "queries.state_bytes_max=8MiB");
     // All tasks meet on one thread.

@@ -48,21 +48,25 @@ fn bad_input_is_refused_with_its_remedy() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_restore_names_what_differs_and_replaces_nothing() {
     play_file("backups");
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_link_refuses_steps_out_of_order() {
     play_file("mirrors");
 }
 
 #[test]
+#[ignore = "slow"]
 fn rare_types_keep_their_values() {
     play_file("schemas");
 }
 
 #[test]
+#[ignore = "slow"]
 fn rare_sql_is_answered_or_refused() {
     play_file("sql");
 }

@@ -30,6 +30,7 @@ fn schema_status(http: &Http) -> u16 {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_registry_rest_and_queries_outlast_each_step() {
     let site = Site::with_certificates(PROGRAM);
     let ports = [(); 3].map(|()| free_range(2));

@@ -68,6 +68,7 @@ fn await_partial_plot(faces: &Faces) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn lag_does_not_fall_when_a_partition_goes_offline() {
     let mut faces = Faces::of_three("");
     faces.good("topic create t -p 3 -r 1");

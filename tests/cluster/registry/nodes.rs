@@ -82,6 +82,7 @@ impl Workload {
 }
 
 #[test]
+#[ignore = "slow"]
 fn writers_on_three_nodes_that_are_killed_in_turn_lose_nothing_and_share_no_id() {
     let site = Site::new(PROGRAM);
     let member = |node| site.member(node, "node.cores=1");

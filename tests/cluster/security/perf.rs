@@ -34,6 +34,7 @@ fn a_started_broker_takes_relative_files_and_the_named_profile() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_started_broker_that_admits_no_client_names_the_profile() {
     let ran = Site::with_certificates(PROGRAM).run(STARTED);
     assert!(

@@ -33,6 +33,7 @@ fn a_restore_is_tiered_where_there_is_a_store() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_recovery_and_a_restore_may_be_larger_than_the_disk() {
     // 200 MiB.
     const BATCHES: u64 = 800;

@@ -26,6 +26,7 @@ fn sql_and_the_rest_api_read_uploaded_records() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_reader_takes_a_missing_object_for_the_end() {
     let site = Site::new(PROGRAM);
     let node = TierNode::filled(&site, "");

@@ -162,6 +162,7 @@ async fn random_trouble(rig: Rc<Rig>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_trouble_of_one_node_loses_records() {
     // Proves that acknowledged records survive what happens to processes, disks and networks, one
     // node at a time, or all of them when the power fails.
@@ -334,6 +335,7 @@ async fn slow_disk(rig: Rc<Rig>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn producers_do_not_wait_for_a_slow_disk() {
     // Proves that a node with a slow disk loses its work, and gets it back a minute after the disk
     // is fast again.
@@ -595,6 +597,7 @@ async fn cut_off(rig: Rc<Rig>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_node_is_back_soon_after_a_long_partition() {
     // Proves that connections which the network has lost are replaced: ten seconds after a cut of
     // three minutes, the node has all records again and another one may fail.

@@ -352,6 +352,7 @@ async fn lasting_damage(rig: Rc<Rig>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_leader_that_cannot_read_hands_over_and_copies_its_records_again() {
     for seed in 0..2 {
         clustered(seed, 3, lasting_damage);

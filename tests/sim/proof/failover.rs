@@ -190,6 +190,7 @@ async fn member_stays(rig: Rc<Rig>, protocol: GroupProtocol) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_member_keeps_its_generation_when_its_coordinator_moves() {
     for protocol in [
         GroupProtocol::Consumer,

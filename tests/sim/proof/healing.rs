@@ -200,6 +200,7 @@ async fn nodes_join(rig: Rc<Rig>, free_bytes: u64) -> Vec<i32> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rebalance_leaves_out_a_disk_that_is_too_small() {
     assert_eq!(growing(0, |rig| nodes_join(rig, 4 << 20)), [0]);
     assert_eq!(growing(0, |rig| nodes_join(rig, 1 << 30)), [0, 1, 2]);

@@ -104,6 +104,7 @@ async fn one_link_is_broken(rig: Rc<Rig>, is_one_way: bool) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn coordinators_move_away_from_a_broken_link_until_it_mends() {
     for seed in 0..2 {
         apart((seed, 4), TWO_IN_SYNC, move |rig| {
@@ -202,6 +203,7 @@ fn a_lasting_outlier_is_named_and_stays_in_sync() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_follower_that_is_always_a_little_behind_gets_into_the_isr() {
     // One late packet pauses the producer, and the follower then gets in by itself.
     let stays_behind = (0..8).any(|seed| {

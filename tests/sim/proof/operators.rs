@@ -175,6 +175,7 @@ async fn raised_timeouts(rig: Rc<Rig>) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn timeouts_change_node_by_node() {
     for seed in 0..3 {
         clustered(seed, 3, raised_timeouts);
@@ -229,6 +230,7 @@ async fn lost_voters(rig: Rc<Rig>, survivor: usize) {
 }
 
 #[test]
+#[ignore = "slow"]
 fn the_other_nodes_follow_one_that_has_recovered_the_quorum() {
     // Proves it for a voter and for an observer, and that running nodes keep their records.
     for (seed, survivor) in [(0, 0), (1, 0), (2, 3), (3, 4)] {

@@ -157,6 +157,7 @@ fn the_only_replica_moves_between_cores_and_survives_crashes() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn replicas_of_a_cluster_move_between_cores_and_survive_crashes() {
     // In seed 319, a reader asks a leader that has just started.
     for seed in (0..20).chain([319]) {

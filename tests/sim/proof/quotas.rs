@@ -573,6 +573,7 @@ fn a_mutation_rate_refuses_until_its_debt_is_paid() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn many_short_lived_producers_together_get_the_rate() {
     // Twenty wait in line for 16 s. Of sixty, some are sent away.
     for loops in [20, 60] {

@@ -205,6 +205,7 @@ fn a_new_node_gets_its_share_at_the_set_rate() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_rebalance_outlives_its_controller() {
     for seed in 0..3 {
         with_observers(seed, |rig| new_node(rig, true));

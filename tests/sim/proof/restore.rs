@@ -154,6 +154,7 @@ fn a_restored_node_that_leads_without_comparing_is_found() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn random_seeds_restore_a_disk_so_that_records_are_at_risk() {
     let bug = BUGS
         .iter()
@@ -437,6 +438,7 @@ fn backups_of_different_ages_that_start_together_keep_the_newest_records() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_old_copy_revives_deleted_keys() {
     // The others clean tombstones away while the node is in sync. Its copy then has the deleted
     // records, and no replica has what deleted them. So the node copies the log from its start.

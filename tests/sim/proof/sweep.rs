@@ -3,6 +3,7 @@
 use crate::seeds::{judge, swept};
 
 #[test]
+#[ignore = "slow"]
 fn hundreds_of_runs_keep_every_promise_and_repeat() {
     judge(swept(1));
 }

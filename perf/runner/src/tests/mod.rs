@@ -214,6 +214,7 @@ fn a_full_disk_ends_the_run_and_loses_nothing() {
 }
 
 #[test]
+#[ignore = "slow, and other work disturbs its times"]
 fn a_comparison_finds_a_planted_slowdown_and_a_baseline_a_regression() {
     let slow = |ms| Server::new(Fault::Slow(Duration::from_millis(ms)));
     let usual = slow(5);
@@ -251,6 +252,7 @@ fn a_comparison_finds_a_planted_slowdown_and_a_baseline_a_regression() {
 }
 
 #[test]
+#[ignore = "slow, and other work disturbs its times"]
 fn a_broker_compared_with_itself_shows_no_difference() {
     // The server's sleep dwarfs the machine's noise. `statistics` tests noisy samples.
     let server = Server::new(Fault::Slow(Duration::from_millis(100)));

@@ -163,6 +163,7 @@ fn storm(seed: u64) -> Report<Vec<TransferOutcome>> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn whatever_the_faults_bytes_are_a_prefix_in_order_and_whole_after_healing() {
     // Proves what TCP promises under every fault: no byte is lost mid-stream, duplicated or
     // reordered. Once the network heals, all bytes arrive unless the connection was ended. A seed

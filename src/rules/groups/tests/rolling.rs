@@ -682,6 +682,7 @@ fn topics(dice: &mut Dice) -> Vec<&'static str> {
 }
 
 #[test]
+#[ignore = "slow"]
 fn members_never_share_a_partition_whatever_protocol_they_speak() {
     // Proves over many histories what the head of this file says.
     for seed in 0..SEEDS {

@@ -375,6 +375,7 @@ const fn bounds(epochs: u8, records: u8, changes: u8, lost_disks: u8) -> Bounds 
 }
 
 #[test]
+#[ignore = "slow"]
 fn no_state_of_three_nodes_loses_an_acknowledged_record() {
     for bounds in [bounds(4, 2, 1, 0), bounds(2, 1, 3, 1)] {
         let states = search(bounds).unwrap();
@@ -384,6 +385,7 @@ fn no_state_of_three_nodes_loses_an_acknowledged_record() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn each_rule_is_needed() {
     for (bug, bounds) in [
         ("trust-the-isr", bounds(2, 1, 0, 0)),

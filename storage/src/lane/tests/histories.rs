@@ -635,6 +635,7 @@ const PLANTED: [(&str, u64, u64); 6] = [
 ];
 
 #[test]
+#[ignore = "slow"]
 fn planted_bugs_are_caught() {
     // Proves that these histories find planted bugs: a log file without a durable name, truncated
     // records that come back after a power failure, a table that returns one truncated record, and
