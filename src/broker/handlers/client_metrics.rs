@@ -58,7 +58,7 @@ pub(crate) async fn get_subscriptions(
             .collect(),
         ..GetTelemetrySubscriptionsResponse::default()
     };
-    Ok(call.metrics_order(instance_id, response).await)
+    Ok(call.client_metrics().order(instance_id, response).await)
 }
 
 /// `PushTelemetry`.
@@ -66,7 +66,7 @@ pub(crate) async fn push(
     call: &Call,
     request: &PushTelemetryRequest<'_>,
 ) -> Result<PushTelemetryResponse, CloseReason> {
-    let taken = call.take_push(request).await;
+    let taken = call.client_metrics().take_push(request).await;
     Ok(PushTelemetryResponse {
         error_code: taken.err().unwrap_or(ErrorCode::None).into(),
         ..PushTelemetryResponse::default()
@@ -91,7 +91,7 @@ pub(crate) async fn describe_clients(
                 instance_id,
                 limit,
             };
-            call.describe_clients(search).await
+            call.client_metrics().describe_clients(search).await
         }
         _ => Err(ErrorCode::InvalidRequest),
     };

@@ -27,7 +27,7 @@ pub(crate) async fn take_cut(
     let taken: Result<_, Refusal> = async {
         let topics = resolve(call, request).await?;
         let all: Vec<_> = topics.values().cloned().collect();
-        let cut = call.take_cut(&all).await?;
+        let cut = call.cuts().take(&all).await?;
         Ok(described(call, &topics, cut).await)
     }
     .await;
@@ -69,7 +69,7 @@ async fn described(call: &Call, topics: &ResolvedTopics, cut: Cut) -> TakeCutRes
         described.push(CutTopic {
             name: call.name_of(topic).to_owned().into(),
             topic_id: topic.id,
-            is_mirror: call.mirror_state(topic).is_mirror(),
+            is_mirror: call.mirrors().state(topic).is_mirror(),
             partitions: partitions.collect(),
         });
         steps.take(topic.partitions.len()).await;
@@ -77,7 +77,7 @@ async fn described(call: &Call, topics: &ResolvedTopics, cut: Cut) -> TakeCutRes
     for one in cut.offsets {
         steps.next().await;
         let (Some((tenant, group)), Some(topic)) =
-            (call.shown_group(&one.group), topics.get(&one.topic))
+            (call.cuts().shown_group(&one.group), topics.get(&one.topic))
         else {
             continue;
         };
@@ -126,7 +126,9 @@ async fn submit_rewind(call: &Call, request: &PrepareRewindRequest<'_>) -> Resul
             .collect(),
     });
     // A link sends the floors of all its topics, and most of them need no write of the metadata.
-    if request.is_floor && (!call.needs_floor(&topic) || call.judge(&command)?.changes.is_empty()) {
+    if request.is_floor
+        && (!call.cuts().needs_floor(&topic) || call.judge(&command)?.changes.is_empty())
+    {
         return Ok(());
     }
     call.submit(command).await.map(drop)

@@ -62,7 +62,7 @@ pub(crate) async fn create(
         ),
     };
     let created = async {
-        let key = call.token_key()?;
+        let key = call.tokens().key()?;
         let owner = user_of(kind, owner)?;
         // The controller refuses one too many.
         let renewers = request.renewers.iter().take(RENEWERS_MAX + 1);
@@ -70,7 +70,8 @@ pub(crate) async fn create(
             renewers.map(|it| user_of(&it.principal_type, &it.principal_name).map(str::to_owned));
         let renewers = renewers.collect::<Result<_, _>>()?;
         let created = call
-            .create_token(&key, owner, renewers, request.max_lifetime_ms)
+            .tokens()
+            .create(&key, owner, renewers, request.max_lifetime_ms)
             .await?;
         Ok::<_, ErrorCode>((key.hmac(&created.id), created))
     };
@@ -104,7 +105,8 @@ pub(crate) async fn renew(
     request: &RenewDelegationTokenRequest<'_>,
 ) -> Result<RenewDelegationTokenResponse, CloseReason> {
     let expiry = call
-        .renew_token(&request.hmac, request.renew_period_ms)
+        .tokens()
+        .renew(&request.hmac, request.renew_period_ms)
         .await;
     Ok(RenewDelegationTokenResponse {
         error_code: expiry.err().map_or(0, i16::from),
@@ -119,7 +121,8 @@ pub(crate) async fn expire(
     request: &ExpireDelegationTokenRequest<'_>,
 ) -> Result<ExpireDelegationTokenResponse, CloseReason> {
     let expiry = call
-        .set_token_expiry("expire_token", &request.hmac, request.expiry_time_period_ms)
+        .tokens()
+        .set_expiry("expire_token", &request.hmac, request.expiry_time_period_ms)
         .await;
     Ok(ExpireDelegationTokenResponse {
         error_code: expiry.err().map_or(0, i16::from),
@@ -158,7 +161,7 @@ pub(crate) async fn describe(
     request: &DescribeDelegationTokenRequest<'_>,
 ) -> Result<DescribeDelegationTokenResponse<'static>, CloseReason> {
     let mut response = DescribeDelegationTokenResponse::default();
-    let key = match call.token_key() {
+    let key = match call.tokens().key() {
         Ok(key) => key,
         Err(code) => {
             response.error_code = code.into();
@@ -178,7 +181,7 @@ pub(crate) async fn describe(
         ArrayBuilder::new(call.version, DescribeDelegationTokenResponse::FLEXIBLE_FROM);
     let room = ResponseRoom::new(call);
     let mut last = String::new();
-    while let Some((id, token)) = call.token_after(&last) {
+    while let Some((id, token)) = call.tokens().next_after(&last) {
         steps.take(STEPS_OF_A_TOKEN).await;
         last.clone_from(&id);
         let Some(token) = token.filter(is_selected) else {

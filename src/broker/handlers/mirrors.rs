@@ -68,7 +68,9 @@ pub(crate) async fn describe_mirrors(
     if response.index == request.known_index {
         return Ok(response);
     }
-    let links = call.mirror_links(|name, link| described_link(name, link, request.with_secrets));
+    let links = call
+        .mirrors()
+        .links(|name, link| described_link(name, link, request.with_secrets));
     response.links = links.into();
     let mut steps = Steps::default();
     let mut topics = Vec::new();
@@ -80,13 +82,13 @@ pub(crate) async fn describe_mirrors(
             topics.extend(found.filter(|topic| seen.insert(topic.id)));
         }
     } else {
-        topics = call.mirror_topics();
+        topics = call.mirrors().topics();
         topics.sort_unstable_by(|left, right| left.name.cmp(&right.name));
     }
     let mut described = Vec::with_capacity(topics.len());
     for topic in topics {
         let forks = if request.with_forks {
-            call.forks(&topic)
+            call.mirrors().forks(&topic)
         } else {
             Vec::new()
         };
@@ -117,7 +119,7 @@ fn described_topic(
     topic: &Topic,
     forks: &[(i32, Fork)],
 ) -> Option<DescribedMirror<'static>> {
-    let record = call.mirror_record(topic)?;
+    let record = call.mirrors().record(topic)?;
     let forks = forks.iter().map(|(partition, fork)| {
         let aborted = fork.aborted.iter().map(|(producer, first)| DescribedAbort {
             producer_id: producer.0,
@@ -290,7 +292,7 @@ pub(crate) async fn mirror_append(
             .take(1 + one.records.bytes().map_or(0, <[u8]>::len) / 4_096)
             .await;
         let resolve = || call.resolve(Operation::Write, one.topic_id);
-        let is_ready = |topic: Rc<Topic>| match call.mirror_state(&topic) {
+        let is_ready = |topic: Rc<Topic>| match call.mirrors().state(&topic) {
             MirrorState::Mirroring => true,
             state => one.expected_end < 0 && state != MirrorState::Writable,
         };
@@ -310,7 +312,7 @@ pub(crate) async fn mirror_append(
         });
         results.push(result(&one, outcome));
     }
-    for (place, outcome) in places.into_iter().zip(call.append_mirrored(items).await) {
+    for (place, outcome) in places.into_iter().zip(call.mirrors().append(items).await) {
         steps.next().await;
         fill(&mut results[place], outcome);
     }
@@ -385,7 +387,7 @@ pub(crate) async fn settle_mirror(
         call.catch_up().await?;
         let id = call.resolve(Operation::Write, request.topic_id)?.id;
         let deadline = deadline(request.timeout_ms).unwrap_or_else(now);
-        call.settle_mirror(id, deadline).await
+        call.mirrors().settle(id, deadline).await
     }
     .await;
     let mut response = SettleMirrorResponse::default();

@@ -34,7 +34,7 @@ pub(crate) async fn append_at(
     let appended = match claimed.and_then(|()| item(call, request)) {
         Ok(item) => {
             call.pay_batches(std::slice::from_ref(&item));
-            let outcomes = call.append(vec![item]).await.committed().await;
+            let outcomes = call.writes().append(vec![item]).await.committed().await;
             outcomes.into_iter().try_for_each(|one| one.map(drop))
         }
         Err(code) => Err(code.into()),

@@ -30,13 +30,13 @@ pub(crate) async fn describe_tenants(
     call: &Call,
     request: &DescribeTenantsRequest<'_>,
 ) -> Result<DescribeTenantsResponse<'static>, CloseReason> {
-    if { request.id.as_deref() }.is_some_and(|id| call.tenant(id).is_none()) {
+    if { request.id.as_deref() }.is_some_and(|id| call.tenants().get(id).is_none()) {
         // Another node may just have created it. Without a controller, this node's image answers.
         let _ = call.catch_up().await;
     }
     let mut found = match request.id.as_deref() {
-        None => call.tenants(&request.after, PAGE_MAX + 1),
-        Some(id) => Vec::from_iter(call.tenant(id).map(|tenant| (id.to_owned(), tenant))),
+        None => call.tenants().page(&request.after, PAGE_MAX + 1),
+        Some(id) => Vec::from_iter(call.tenants().get(id).map(|tenant| (id.to_owned(), tenant))),
     };
     let unknown = request.id.as_deref().filter(|_| found.is_empty());
     let (error_code, message) = code_and_message(unknown.map(unknown_tenant).map_or(Ok(()), Err));
@@ -48,7 +48,7 @@ pub(crate) async fn describe_tenants(
         error_message: message.map(Cow::Owned),
         has_more,
         tenants: found.into_iter().map(described).collect(),
-        was_deleted: unknown.is_some_and(|id| call.was_tenant_deleted(id)),
+        was_deleted: unknown.is_some_and(|id| call.tenants().was_deleted(id)),
         names_only_by_passwords: unknown.is_some() && call.names_only_by_passwords(),
     })
 }
@@ -76,7 +76,7 @@ pub(crate) async fn alter_tenant(
     let altered = async {
         let command = alteration(request)?.into();
         if request.is_new {
-            call.check_admins_stay(&request.id)?;
+            call.tenants().check_admins_stay(&request.id)?;
         }
         if request.validate_only {
             catch_up(call).await?;
@@ -160,7 +160,8 @@ async fn catch_up(call: &Call) -> Result<(), Refusal> {
 async fn delete(call: &Call, request: &DeleteTenantRequest<'_>) -> Result<(), Refusal> {
     catch_up(call).await?;
     let id = &*request.id;
-    let created = call.tenant(id).ok_or_else(|| unknown_tenant(id))?.created;
+    let tenants = call.tenants();
+    let created = tenants.get(id).ok_or_else(|| unknown_tenant(id))?.created;
     let step = Command::from(DeleteTenant {
         id: id.to_owned(),
         created,
@@ -171,14 +172,14 @@ async fn delete(call: &Call, request: &DeleteTenantRequest<'_>) -> Result<(), Re
         check_unused(call, id).await?;
     }
     // Each step removes something, and a tenant that is being deleted gets nothing new.
-    while !request.validate_only && call.tenant(id).is_some_and(|it| it.created == created) {
+    while !request.validate_only && tenants.get(id).is_some_and(|it| it.created == created) {
         call.submit(step.clone()).await?;
     }
     Ok(())
 }
 
 async fn check_unused(call: &Call, id: &str) -> Result<(), Refusal> {
-    match call.tenant_connections(id).await {
+    match call.tenants().connections(id).await {
         Some(0) => Ok(()),
         Some(count) => Err(Refusal::new(
             ErrorCode::PolicyViolation,

@@ -67,7 +67,11 @@ async fn ask(
     request: TransactionRequest,
     asker: Asker,
 ) -> Result<TransactionAnswer, ErrorCode> {
-    match call.transact(transactional_id, request).await? {
+    let transactions = call.transactions();
+    match transactions
+        .ask_coordinator(transactional_id, request)
+        .await?
+    {
         TransactionAnswer::Refused(refusal) => Err(refusal.code(asker)),
         answer => Ok(answer),
     }
@@ -495,7 +499,7 @@ pub(crate) async fn describe_transactions<'a>(
     call: &Call,
     request: &DescribeTransactionsRequest<'a>,
 ) -> Result<DescribeTransactionsResponse<'a>, CloseReason> {
-    let view = async |id: &str| match call.describe_transaction(id).await {
+    let view = async |id: &str| match call.transactions().describe(id).await {
         Err(denied @ ErrorCode::TransactionalIdAuthorizationFailed) => Err(denied),
         _ if id.is_empty() => Err(ErrorCode::InvalidRequest),
         Ok(Some(view)) => Ok(described(view)),
@@ -581,7 +585,7 @@ pub(crate) async fn list_transactions(
     let listed = if nothing_known {
         Ok(Vec::new())
     } else {
-        call.list_transactions(filter).await
+        call.transactions().list(filter).await
     };
     let listed = match listed {
         Ok(listed) => listed,

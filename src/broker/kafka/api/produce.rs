@@ -83,7 +83,7 @@ pub async fn produce(
     {
         attributes::produce(span, request);
     }
-    let appending = call.append(items).await;
+    let appending = call.writes().append(items).await;
     charge.merge(call.in_flight().charge(appending.refusal_bytes()));
     let appended = now();
     let figures = &call.metrics().produce;
@@ -125,6 +125,7 @@ pub async fn produce(
         // The time since the append is the wait for the sync to start, plus the sync.
         let waited = durable.since(appended);
         let sync = call
+            .writes()
             .last_commit()
             .map_or(waited, |commit| commit.sync.min(waited));
         figures.sync_ns.record(nanos(sync));
@@ -266,7 +267,7 @@ async fn resolve_batches(
     let acks = acks(request);
     let connection = call.conn.key();
     let writer = request.transactional_id.as_deref();
-    let writer = writer.map(|id| call.transactional_writer(id)).transpose();
+    let writer = writer.map(|id| call.transactions().writer(id)).transpose();
     let mut topics = Vec::with_capacity(request.topic_data.len());
     let mut items = Vec::new();
     // As in Kafka, a request may have one batch per partition. A second one could be reordered.
@@ -300,7 +301,8 @@ async fn resolve_batches(
                 (_, Err(code), records) => {
                     if remembered < REMEMBERED_MAX {
                         let records = records.unwrap_or_default();
-                        call.remember_refused(code, named, partition.index, records);
+                        call.writes()
+                            .remember_refused(code, named, partition.index, records);
                         remembered += 1;
                     }
                     PartitionResult::Refused(code)
@@ -312,7 +314,7 @@ async fn resolve_batches(
                         let records = slice_of_frame(frame, records);
                         items.push(AppendItem {
                             key,
-                            awaited: call.awaited(key, &records),
+                            awaited: call.writes().awaited_sequence(key, &records),
                             records,
                             acks,
                             origin: AppendOrigin::Client,

@@ -13,14 +13,32 @@ use streambus_shards::{now, yield_if_needed};
 use super::Call;
 use crate::access::{Operation, ResourceName};
 
+/// The metric subscriptions and the pushed metrics, as one connection sees them.
+#[derive(Clone, Copy)]
+pub struct ClientMetrics<'c> {
+    call: &'c Call,
+}
+
 impl Call {
+    /// The metrics that clients push.
+    pub fn client_metrics(&self) -> ClientMetrics<'_> {
+        ClientMetrics { call: self }
+    }
+}
+
+impl ClientMetrics<'_> {
     /// Reads what the subscriptions ask of this connection's client.
-    pub async fn metrics_order<T>(
-        &self,
+    pub async fn order<T>(
+        self,
         instance_id: TopicId,
         look: impl FnOnce(&MetricsOrder<'_>) -> T,
     ) -> T {
-        let all = self.broker.subscriptions.current(&self.broker.shard).await;
+        let all = self
+            .call
+            .broker
+            .subscriptions
+            .current(&self.call.broker.shard)
+            .await;
         let client = self.labels(instance_id);
         let mut order = MetricsOrder(Vec::new());
         for (_, subscription) in all.iter().map(|it| &**it) {
@@ -32,19 +50,19 @@ impl Call {
         look(&order)
     }
 
-    fn labels(&self, instance_id: TopicId) -> ClientLabels {
-        let library = self.conn.library();
-        let peer = self.conn.peer;
+    fn labels(self, instance_id: TopicId) -> ClientLabels {
+        let library = self.call.conn.library();
+        let peer = self.call.conn.peer;
         ClientLabels {
             values: [
                 instance_id.to_string(),
-                self.conn.client_id().to_string(),
-                self.conn.software().to_string(),
+                self.call.conn.client_id().to_string(),
+                self.call.conn.software().to_string(),
                 library.map_or_else(String::new, |it| it.version.to_string()),
                 peer.ip().to_canonical().to_string(),
                 peer.port().to_string(),
             ],
-            is_librdkafka: self.conn.is_librdkafka(),
+            is_librdkafka: self.call.conn.is_librdkafka(),
         }
     }
 
@@ -52,32 +70,32 @@ impl Call {
     ///
     /// # Errors
     /// Kafka's code. `INVALID_REQUEST` ends a client's pushes until its restart.
-    pub async fn take_push(&self, push: &PushTelemetryRequest<'_>) -> Result<(), ErrorCode> {
-        let sink = self.broker.client_metrics.get();
+    pub async fn take_push(self, push: &PushTelemetryRequest<'_>) -> Result<(), ErrorCode> {
+        let sink = self.call.broker.client_metrics.get();
         let sink = sink.ok_or(ErrorCode::UnsupportedVersion)?;
         let instance_id = push.client_instance_id;
         if instance_id == TopicId::ZERO {
             return Err(ErrorCode::InvalidRequest);
         }
         let facts = |it: &MetricsOrder<'_>| (it.id(instance_id), it.interval(), !it.0.is_empty());
-        let (id, interval, is_subscribed) = self.metrics_order(instance_id, facts).await;
+        let (id, interval, is_subscribed) = self.order(instance_id, facts).await;
         if id != push.subscription_id {
             return Err(ErrorCode::UnknownSubscriptionId);
         }
-        let mut pace = self.conn.pushes.get();
+        let mut pace = self.call.conn.pushes.get();
         pace.admit(interval, push.terminating, now().since_start())?;
-        self.conn.pushes.set(pace);
+        self.call.conn.pushes.set(pace);
         if push.compression_type != 0 {
             return Err(ErrorCode::UnsupportedCompressionType);
         }
-        let is_too_large = push.metrics.len() > self.config().clients.push_bytes_max;
+        let is_too_large = push.metrics.len() > self.call.config().clients.push_bytes_max;
         if is_subscribed {
-            let library = self.conn.library();
+            let library = self.call.conn.library();
             sink.take(MetricsPush {
                 tenant: self.pushing_tenant(),
-                caller: self.caller(),
+                caller: self.call.caller(),
                 instance_id,
-                client_id: self.conn.client_id().to_string(),
+                client_id: self.call.conn.client_id().to_string(),
                 software: library
                     .map_or_else(String::new, |it| format!("{} {}", it.name, it.version)),
                 interval,
@@ -96,8 +114,8 @@ impl Call {
         Ok(())
     }
 
-    fn pushing_tenant(&self) -> PushingTenant {
-        let tenant = self.conn.tenant.as_ref();
+    fn pushing_tenant(self) -> PushingTenant {
+        let tenant = self.call.conn.tenant.as_ref();
         tenant.map(|it| (it.id().to_owned(), it.created))
     }
 
@@ -106,12 +124,12 @@ impl Call {
     ///
     /// # Errors
     /// The code for a node that is too busy.
-    pub async fn describe_clients(&self, mut search: ClientSearch) -> Result<Vec<u8>, ErrorCode> {
-        let Some(sink) = self.broker.client_metrics.get() else {
+    pub async fn describe_clients(self, mut search: ClientSearch) -> Result<Vec<u8>, ErrorCode> {
+        let Some(sink) = self.call.broker.client_metrics.get() else {
             return Ok(Vec::new());
         };
-        let is_operator =
-            self.conn.tenant.is_none() && self.may(Operation::Alter, ResourceName::Cluster);
+        let is_operator = self.call.conn.tenant.is_none()
+            && self.call.may(Operation::Alter, ResourceName::Cluster);
         search.tenant = (!is_operator).then(|| self.pushing_tenant());
         sink.describe(search)
             .await

@@ -11,14 +11,27 @@ use streambus_settings::tiering;
 use super::Call;
 use crate::access::ResourceName;
 
+/// Takes cuts for one connection.
+#[derive(Clone, Copy)]
+pub struct Cuts<'c> {
+    call: &'c Call,
+}
+
 impl Call {
+    /// The cuts that no transaction crosses.
+    pub fn cuts(&self) -> Cuts<'_> {
+        Cuts { call: self }
+    }
+}
+
+impl Cuts<'_> {
     /// Takes a cut of topics that were resolved for reading. Its groups have their stored names:
-    /// see [`Call::shown_group`].
+    /// see [`Cuts::shown_group`].
     ///
     /// # Errors
     /// The refusal for the client.
-    pub async fn take_cut(&self, topics: &[Rc<Topic>]) -> Result<Cut, Refusal> {
-        let shard = &self.broker.shard;
+    pub async fn take(self, topics: &[Rc<Topic>]) -> Result<Cut, Refusal> {
+        let shard = &self.call.broker.shard;
         shard.image(|image| image.require_version(SIXTH_VERSION))?;
         let cut = take_cut(&shard.messenger, topics).await;
         cut.map_err(|obstacle| {
@@ -34,18 +47,19 @@ impl Call {
 
     /// The name of a stored group, if the connection may see it. A client that sees all tenants
     /// also gets the group's tenant.
-    pub fn shown_group<'a>(&self, stored: &'a str) -> Option<(Option<&'a str>, &'a str)> {
-        if let Some(own) = self.own_id(stored) {
+    pub fn shown_group(self, stored: &str) -> Option<(Option<&str>, &str)> {
+        if let Some(own) = self.call.own_id(stored) {
             return self
+                .call
                 .may_see(ResourceName::Group(own))
                 .then_some((None, own));
         }
-        let (tenant, group) = split_marked(stored).filter(|_| self.sees_all_tenants())?;
+        let (tenant, group) = split_marked(stored).filter(|_| self.call.sees_all_tenants())?;
         Some((Some(tenant), group))
     }
 
     /// Whether a resolved topic is compacted or tiered. Only then does its floor limit anything.
-    pub fn needs_floor(&self, topic: &Topic) -> bool {
-        self.is_compacted(topic) || tiering::is_on(&topic.configs, tiering::ENABLE)
+    pub fn needs_floor(self, topic: &Topic) -> bool {
+        self.call.is_compacted(topic) || tiering::is_on(&topic.configs, tiering::ENABLE)
     }
 }

@@ -232,7 +232,7 @@ impl Call {
         let is_delegated = success.source == Source::Delegation;
         let principal = if is_delegated {
             success.origin = Some(success.user.clone());
-            self.token_owner(&success.user)
+            self.tokens().owner(&success.user)
         } else {
             self.proven_principal(&success.user, is_by_token)
         };
@@ -295,7 +295,7 @@ impl Call {
                     .max(0)
                     .unsigned_abs(),
             ),
-            _ => token.as_ref().map(|id| self.token_left_ms(id)),
+            _ => token.as_ref().map(|id| self.tokens().time_left_ms(id)),
         };
         let of_setting = Some(self.config().security.reauthenticate_ms).filter(|ms| *ms > 0);
         // A longer time would overflow the clocks of clients.

@@ -22,41 +22,54 @@ use crate::access::ResourceName;
 /// The partitions whose offsets an audit event lists.
 const CUT_OFFSETS_MAX: usize = 256;
 
+/// The links and mirrored topics that one connection may use.
+#[derive(Clone, Copy)]
+pub struct Mirrors<'c> {
+    call: &'c Call,
+}
+
 impl Call {
+    /// The links and the mirrored topics.
+    pub fn mirrors(&self) -> Mirrors<'_> {
+        Mirrors { call: self }
+    }
+}
+
+impl Mirrors<'_> {
     /// Reads the links. Their secrets are for services only.
-    pub fn mirror_links<T>(&self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
-        self.broker.shard.image(|image| {
+    pub fn links<T>(self, look: impl Fn(&str, &MirrorLink) -> T) -> Vec<T> {
+        self.call.broker.shard.image(|image| {
             let links = image.table::<MirrorLink>().iter();
             links.map(|(name, link)| look(name, link)).collect()
         })
     }
 
     /// The topics that have a state, and that the connection may see.
-    pub fn mirror_topics(&self) -> Vec<Rc<Topic>> {
-        self.broker.shard.image(|image| {
+    pub fn topics(self) -> Vec<Rc<Topic>> {
+        self.call.broker.shard.image(|image| {
             let ids = image.table::<MirrorTopic>().keys();
             let topics = ids.filter_map(|id| image.topic_by_id(*id));
-            let own = topics.filter(|topic| self.reaches(topic));
-            let seen = own.filter(|topic| self.may_see(ResourceName::Topic(&topic.name)));
+            let own = topics.filter(|topic| self.call.reaches(topic));
+            let seen = own.filter(|topic| self.call.may_see(ResourceName::Topic(&topic.name)));
             seen.cloned().collect()
         })
     }
 
     /// What is recorded of a resolved topic, if anything.
-    pub fn mirror_record(&self, topic: &Topic) -> Option<MirrorTopic> {
-        let shard = &self.broker.shard;
+    pub fn record(self, topic: &Topic) -> Option<MirrorTopic> {
+        let shard = &self.call.broker.shard;
         shard.image(|image| image.table::<MirrorTopic>().get(&topic.id).cloned())
     }
 
     /// The state of a resolved topic.
-    pub fn mirror_state(&self, topic: &Topic) -> MirrorState {
-        let shard = &self.broker.shard;
+    pub fn state(self, topic: &Topic) -> MirrorState {
+        let shard = &self.call.broker.shard;
         shard.image(|image| MirrorTopic::state_of(image, topic.id))
     }
 
     /// The forks of a resolved topic, each with its partition.
-    pub fn forks(&self, topic: &Topic) -> Vec<(i32, Fork)> {
-        self.broker.shard.image(|image| {
+    pub fn forks(self, topic: &Topic) -> Vec<(i32, Fork)> {
+        self.call.broker.shard.image(|image| {
             let forks = MirrorStep::all(image, topic.id).filter_map(|(index, step)| match step {
                 MirrorStep::Forked(fork) => Some((index, fork.clone())),
                 MirrorStep::Switching(_) | MirrorStep::Cutting(_) => None,
@@ -66,21 +79,17 @@ impl Call {
     }
 
     /// Appends batches of a source. The results are in the order of the items.
-    pub async fn append_mirrored(&self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
-        asks::append_mirrored(&self.broker.shard.messenger, items).await
+    pub async fn append(self, items: Vec<MirroredBatches>) -> Vec<MirrorOutcome> {
+        asks::append_mirrored(&self.call.broker.shard.messenger, items).await
     }
 
     /// Completes the switch or the cut of a resolved topic, in the partitions that this node leads.
     ///
     /// # Errors
     /// The first reason why a partition has to wait.
-    pub async fn settle_mirror(
-        &self,
-        topic: TopicId,
-        deadline: Instant,
-    ) -> Result<(), AppendRefusal> {
+    pub async fn settle(self, topic: TopicId, deadline: Instant) -> Result<(), AppendRefusal> {
         let ask = SettleLeaders { topic, deadline };
-        for answer in self.broker.shard.messenger.ask_all(&ask).await {
+        for answer in self.call.broker.shard.messenger.ask_all(&ask).await {
             if let Some(refusal) = answer.map_err(|_| ErrorCode::NotLeaderOrFollower)? {
                 return Err(*refusal);
             }

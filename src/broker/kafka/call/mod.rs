@@ -5,28 +5,33 @@
 //! topic, a group or a transactional id first asks [`Call::authorize`]. So a handler cannot forget
 //! the check. Keep it so: never return the core, the shard or the image from here.
 //!
-//! | A handler needs | Look in |
-//! |---|---|
-//! | a topic, or a list of topics | `topics.rs` |
-//! | the records or offsets of a partition of such a topic | `partitions.rs` |
-//! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names |
-//! | the session of a share group's member, and its records | `shares.rs` |
-//! | a transactional id | `transactions.rs` |
-//! | the coordinator of either | `coordinators.rs` |
-//! | the name that a tenant knows, or the tenants | `names.rs`, `tenants.rs` |
-//! | to change the metadata | `commands.rs` |
-//! | nodes and their settings | `cluster.rs` |
-//! | a decision on a right, or the ACLs | `rights.rs`, `acls.rs` |
-//! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services |
-//! | a delegation token | `delegation.rs` |
-//! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups |
-//! | to pay for a request, or the quotas | `quotas.rs` |
-//! | a link, or the state of a mirrored topic | `mirrors.rs` |
-//! | a cut that no transaction crosses | `cuts.rs` |
-//! | the metrics of clients | `client_metrics.rs` |
-//! | to name a topic in a span | `spans.rs` |
-//! | to decide or log for the user of a service | `behalf.rs` |
-//! | the limits, counts and metrics of its core | `this_core.rs` |
+//! `Call` itself has what many APIs need. What serves one feature is a **part**, such as
+//! [`Call::tokens`]. A function takes only the part that it uses.
+//!
+//! | A handler needs | Look in | Part |
+//! |---|---|---|
+//! | a topic, or a list of topics | `topics.rs` | |
+//! | to append to a partition of such a topic | `writes.rs` | [`Writes`] |
+//! | the records or offsets of such a partition | `partitions.rs` | |
+//! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names | |
+//! | the session of a share group's member, and its records | `shares.rs` | |
+//! | a transactional id | `transactions.rs` | [`Transactions`] |
+//! | the coordinator of either | `coordinators.rs` | |
+//! | the name that a tenant knows | `names.rs` | |
+//! | all tenants | `tenants.rs` | [`Tenants`] |
+//! | to change the metadata | `commands.rs` | |
+//! | nodes and their settings | `cluster.rs` | [`ClusterFacts`] |
+//! | a decision on a right, or the ACLs | `rights.rs`, `acls.rs` | |
+//! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services | |
+//! | a delegation token | `delegation.rs` | [`Tokens`] |
+//! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups | |
+//! | to pay for a request, or the quotas | `quotas.rs` | |
+//! | a link, or the state of a mirrored topic | `mirrors.rs` | [`Mirrors`] |
+//! | a cut that no transaction crosses | `cuts.rs` | [`Cuts`] |
+//! | the metrics of clients | `client_metrics.rs` | [`ClientMetrics`] |
+//! | to name a topic in a span | `spans.rs` | |
+//! | to decide or log for the user of a service | `behalf.rs` | |
+//! | the limits, counts and metrics of its core | `this_core.rs` | |
 
 mod acls;
 mod audit;
@@ -57,6 +62,7 @@ mod tenants;
 mod this_core;
 pub mod topics;
 mod transactions;
+mod writes;
 
 use std::rc::Rc;
 
@@ -70,9 +76,16 @@ use super::close_reason::CloseReason;
 use super::conn::Conn;
 use super::request_memory::{RequestMemory, Steps};
 
+pub use client_metrics::ClientMetrics;
 pub use cluster::ClusterFacts;
+pub use cuts::Cuts;
+pub use delegation::Tokens;
 pub use logins::SaslReply;
+pub use mirrors::Mirrors;
 pub use quotas::TenantFull;
+pub use tenants::Tenants;
+pub use transactions::Transactions;
+pub use writes::Writes;
 
 /// The context of a request. Handlers that need no more of the core than a `Host` are generic over
 /// it, so that their tests can use a simple host.

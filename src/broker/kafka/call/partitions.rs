@@ -3,17 +3,14 @@
 
 use streambus_broker_shard::asks;
 use streambus_broker_shard::asks::{
-    AppendItem, Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes,
-    PendingAppends, Question, ReadFrom, ReadItem, ReadOutcome,
+    Ask, AwaitItem, MarkerOutcome, MeshAsk, PartitionSize, PartitionSizes, Question, ReadFrom,
+    ReadItem, ReadOutcome,
 };
 use streambus_broker_shard::remote::Markers;
-use streambus_metadata::topic_name;
 use streambus_proto::error_code::ErrorCode;
-use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::CoreId;
 use streambus_storage::PartitionKey;
 
-use super::topics::TopicName;
 use super::{Call, racks};
 use crate::quiet_partitions::QuietPartitions;
 use crate::read_position::{FetchedAt, FetchedName};
@@ -31,40 +28,6 @@ impl Call {
                 .fetch_wait_max_ms
                 .min(wait_ms.unsigned_abs().into()),
         )
-    }
-
-    /// Appends batches in their order.
-    pub fn append(&self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
-        asks::append(&self.broker.shard, items)
-    }
-
-    /// The sequence of an earlier batch of this producer that was refused and must come first.
-    pub(crate) fn awaited(&self, key: PartitionKey, records: &[u8]) -> Option<i32> {
-        self.broker
-            .shard
-            .image(|image| self.broker.shard.refused.awaited(image, key, records))
-    }
-
-    /// Remembers a batch that was refused with `code`, so that no later batch of its producer is
-    /// appended first. Ignores names that no topic can have, and clients that may not write.
-    pub(crate) fn remember_refused(
-        &self,
-        code: ErrorCode,
-        topic: TopicName<'_>,
-        index: i32,
-        records: &[u8],
-    ) {
-        let topic = match topic {
-            _ if code == ErrorCode::TopicAuthorizationFailed => return,
-            // It would hold up a producer of that tenant.
-            TopicName::Id(id) if self.is_of_another_tenant(id) => return,
-            TopicName::Id(id) => TopicRef::Id(id),
-            TopicName::Name(name) if topic_name::check(name).is_ok() => {
-                TopicRef::Name((&*self.stored_name(name)).into())
-            }
-            TopicName::Name(_) => return,
-        };
-        self.broker.shard.refused.remember(topic, index, records);
     }
 
     /// Reads about `bytes_max` in total. The results are in the order of the items.

@@ -10,43 +10,10 @@ use streambus_proto::principal::Principal;
 use streambus_proto::tenant::split;
 
 use super::Call;
+use crate::broker::Broker;
 use crate::host::Host;
 
 impl<H: Host> Call<H> {
-    fn assert_above_tenants(&self) {
-        let is_cleared = self.is_cleared || !self.is_restricted();
-        assert!(
-            is_cleared && self.conn.tenant.is_none(),
-            "tenants are not for everybody"
-        );
-    }
-
-    /// A tenant. Only for a request that has passed a gate on the cluster.
-    pub fn tenant(&self, id: &str) -> Option<Tenant> {
-        self.assert_above_tenants();
-        self.broker.image(|image| image.tenant(id).cloned())
-    }
-
-    /// Whether the last tenant with this id was deleted. Then no login with that id succeeds.
-    pub fn was_tenant_deleted(&self, id: &str) -> bool {
-        self.assert_above_tenants();
-        self.broker.image(|image| {
-            image.tenant(id).is_none() && image.table::<FormerTenant>().contains_key(id)
-        })
-    }
-
-    /// The next `count` tenants after an id.
-    pub fn tenants(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
-        self.assert_above_tenants();
-        self.broker.image(|image| {
-            let all = image.table::<Tenant>();
-            let next = all
-                .range::<str, _>((Excluded(after), Unbounded))
-                .take(count);
-            next.map(|(id, one)| (id.clone(), one.clone())).collect()
-        })
-    }
-
     /// The tenant that the connection's listener is bound to. A service logs its callers in as a
     /// listener without one does.
     pub(super) fn bound_tenant(&self) -> Option<&str> {
@@ -75,13 +42,62 @@ impl<H: Host> Call<H> {
             Ok(Principal::user(name).within(Some(tenant)))
         })
     }
+}
+
+impl Call {
+    /// Whether this node gives a name of the form `ID/NAME` only to users with a password.
+    pub fn names_only_by_passwords(&self) -> bool {
+        self.broker.guard.security.names_only_by_passwords()
+    }
+}
+
+/// All tenants of the cluster, for an operator.
+pub struct Tenants<'c, H> {
+    call: &'c Call<H>,
+}
+
+impl<H: Host> Call<H> {
+    /// The tenants. Only for a request that has passed a gate on the cluster.
+    pub fn tenants(&self) -> Tenants<'_, H> {
+        let is_cleared = self.is_cleared || !self.is_restricted();
+        assert!(
+            is_cleared && self.conn.tenant.is_none(),
+            "tenants are not for everybody"
+        );
+        Tenants { call: self }
+    }
+}
+
+impl<H: Host> Tenants<'_, H> {
+    /// The next `count` tenants after an id.
+    pub fn page(&self, after: &str, count: usize) -> Vec<(String, Tenant)> {
+        self.call.broker.image(|image| {
+            let all = image.table::<Tenant>();
+            let next = all
+                .range::<str, _>((Excluded(after), Unbounded))
+                .take(count);
+            next.map(|(id, one)| (id.clone(), one.clone())).collect()
+        })
+    }
+
+    /// The tenant with this id.
+    pub fn get(&self, id: &str) -> Option<Tenant> {
+        self.call.broker.image(|image| image.tenant(id).cloned())
+    }
+
+    /// Whether the last tenant with this id was deleted. Then no login with that id succeeds.
+    pub fn was_deleted(&self, id: &str) -> bool {
+        self.call.broker.image(|image| {
+            image.tenant(id).is_none() && image.table::<FormerTenant>().contains_key(id)
+        })
+    }
 
     /// Refuses a new tenant that would take the cluster's own admins in.
     ///
     /// # Errors
     /// The refusal.
     pub fn check_admins_stay(&self, id: &str) -> Result<(), Refusal> {
-        let security = &self.config().security;
+        let security = &self.call.config().security;
         let mut names = { security.super_user_names() }.chain(security.admin_user.as_deref());
         let Some(name) = names.find(|name| split(name).is_some_and(|(of, _)| of == id)) else {
             return Ok(());
@@ -93,15 +109,9 @@ impl<H: Host> Call<H> {
     }
 }
 
-impl Call {
-    /// Whether this node gives a name of the form `ID/NAME` only to users with a password.
-    pub fn names_only_by_passwords(&self) -> bool {
-        self.broker.guard.security.names_only_by_passwords()
-    }
-
+impl Tenants<'_, Broker> {
     /// The connections of a tenant's clients to all nodes. `None` if one does not answer.
-    pub async fn tenant_connections(&self, id: &str) -> Option<u64> {
-        self.assert_above_tenants();
-        remote_asks::tenant_connections(&self.broker.shard.messenger, id).await
+    pub async fn connections(&self, id: &str) -> Option<u64> {
+        remote_asks::tenant_connections(&self.call.broker.shard.messenger, id).await
     }
 }

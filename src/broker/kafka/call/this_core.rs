@@ -9,7 +9,6 @@ use streambus_metadata::{MetadataIndex, NodeId};
 use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
-use streambus_storage::CommitMeasurement;
 use streambus_telemetry::{CoreMetrics, Health, Registry};
 
 use super::Call;
@@ -58,11 +57,6 @@ impl Call {
     /// What the health of this node is judged by.
     pub fn health_sources(&self) -> Option<(Arc<Health>, Registry)> {
         self.broker.health.get().cloned()
-    }
-
-    /// Measurements of the last commit of this core.
-    pub(crate) fn last_commit(&self) -> Option<CommitMeasurement> {
-        self.broker.shard.upkeep.figures.last_commit()
     }
 
     /// Whether a node went out of service a moment ago.

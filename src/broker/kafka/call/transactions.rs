@@ -20,32 +20,46 @@ use crate::request_memory::Steps;
 /// The cost of a pattern that counts as one entry of a request.
 const PATTERN_COST_PER_STEP: usize = 128;
 
+/// The transactional ids that one connection may use.
+#[derive(Clone, Copy)]
+pub struct Transactions<'c> {
+    call: &'c Call,
+}
+
 impl Call {
+    /// The transactional ids.
+    pub fn transactions(&self) -> Transactions<'_> {
+        Transactions { call: self }
+    }
+}
+
+impl Transactions<'_> {
     /// Passes a producer's request to the coordinator of its transactional id.
     ///
     /// # Errors
     /// The code for the client.
-    pub async fn transact(
-        &self,
+    pub async fn ask_coordinator(
+        self,
         id: &str,
         mut request: TransactionRequest,
     ) -> Result<TransactionAnswer, ErrorCode> {
-        let id = self.transactional_id(Operation::Write, id)?;
+        let id = self.authorize_id(Operation::Write, id)?;
         if let TransactionRequest::AddPartitions { partitions, .. }
         | TransactionRequest::Verify { partitions, .. } = &mut request
         {
             // The partition of a group's offsets was resolved through its group.
             let named = partitions.iter_mut();
             for partition in named.filter(|one| &*one.topic != OFFSETS_TOPIC) {
-                self.authorize(Operation::Write, Topic(&partition.topic))?;
-                if let Cow::Owned(stored) = self.stored_name(&partition.topic) {
+                self.call
+                    .authorize(Operation::Write, Topic(&partition.topic))?;
+                if let Cow::Owned(stored) = self.call.stored_name(&partition.topic) {
                     partition.topic = stored.into();
                 }
             }
         }
         asks::transact(
-            &self.broker.shard.coordinators.transactions,
-            &self.broker.shard.messenger,
+            &self.call.broker.shard.coordinators.transactions,
+            &self.call.broker.shard.messenger,
             &id,
             request,
         )
@@ -53,31 +67,24 @@ impl Call {
     }
 
     /// Checks the right to a transactional id, and returns its stored name.
-    fn transactional_id<'a>(
-        &self,
-        operation: Operation,
-        id: &'a str,
-    ) -> Result<Cow<'a, str>, ErrorCode> {
-        self.authorize(operation, TransactionalId(id))?;
+    fn authorize_id(self, operation: Operation, id: &str) -> Result<Cow<'_, str>, ErrorCode> {
+        self.call.authorize(operation, TransactionalId(id))?;
         // The rules refuse the empty id, and would not recognize it behind a prefix.
-        if id.is_empty() || operation == Operation::Describe && self.sees_all_tenants() {
+        if id.is_empty() || operation == Operation::Describe && self.call.sees_all_tenants() {
             return Ok(id.into());
         }
-        self.stored_id(id).ok_or(TransactionalId(id).denied())
+        self.call.stored_id(id).ok_or(TransactionalId(id).denied())
     }
 
     /// The transaction that the batches of a produce request belong to.
     ///
     /// # Errors
     /// The code for each partition of the request.
-    pub(crate) fn transactional_writer(
-        &self,
-        id: &str,
-    ) -> Result<Arc<TransactionalWriter>, ErrorCode> {
-        let id = self.transactional_id(Operation::Write, id)?;
+    pub(crate) fn writer(self, id: &str) -> Result<Arc<TransactionalWriter>, ErrorCode> {
+        let id = self.authorize_id(Operation::Write, id)?;
         Ok(Arc::new(TransactionalWriter {
             transactional_id: (&*id).into(),
-            produce_version: self.version,
+            produce_version: self.call.version,
         }))
     }
 
@@ -86,26 +93,23 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub async fn describe_transaction(
-        &self,
-        id: &str,
-    ) -> Result<Option<TransactionView>, ErrorCode> {
-        let id = self.transactional_id(Operation::Describe, id)?;
+    pub async fn describe(self, id: &str) -> Result<Option<TransactionView>, ErrorCode> {
+        let id = self.authorize_id(Operation::Describe, id)?;
         let mut found = asks::describe_transaction(
-            &self.broker.shard.coordinators.transactions,
-            &self.broker.shard.messenger,
+            &self.call.broker.shard.coordinators.transactions,
+            &self.call.broker.shard.messenger,
             &id,
         )
         .await?;
         if let Some(view) = &mut found {
             view.partitions.retain_mut(|one| {
-                if self.conn.tenant.is_some() {
+                if self.call.conn.tenant.is_some() {
                     let Some((_, own)) = split(&one.topic) else {
                         return false;
                     };
                     one.topic = own.into();
                 }
-                self.may_see(Topic(&one.topic))
+                self.call.may_see(Topic(&one.topic))
             });
         }
         Ok(found)
@@ -115,19 +119,22 @@ impl Call {
     ///
     /// # Errors
     /// The code for the client.
-    pub async fn list_transactions(
-        &self,
+    pub async fn list(
+        self,
         mut filter: TransactionFilter,
     ) -> Result<Vec<TransactionListing>, ErrorCode> {
         // A tenant's pattern is about its own names, which the coordinators do not have.
-        let pattern = filter.pattern.take_if(|_| self.conn.tenant.is_some());
-        let listed = asks::list_transactions(&self.broker.shard.messenger, self.cores(), filter);
+        let pattern = filter.pattern.take_if(|_| self.call.conn.tenant.is_some());
+        let listed =
+            asks::list_transactions(&self.call.broker.shard.messenger, self.call.cores(), filter);
         let listed = listed.await?;
         let own = |one: TransactionListing, id: String| TransactionListing {
             transactional_id: id.into(),
             ..one
         };
-        let seen = self.visible(listed, |one| TransactionalId(&one.transactional_id), own);
+        let seen = self
+            .call
+            .visible(listed, |one| TransactionalId(&one.transactional_id), own);
         let seen = seen.await;
         let mut steps = Steps::default();
         let Some(pattern) = pattern else {

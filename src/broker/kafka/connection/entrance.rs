@@ -277,7 +277,7 @@ pub(super) fn watch_user(
             let left = broker.shard.rights.credential_left();
             let login = session.login.borrow().clone();
             if let Some(id) = login.as_ref().and_then(|login| login.token.as_ref()) {
-                let time = Duration::from_millis(call.token_left_ms(id));
+                let time = Duration::from_millis(call.tokens().time_left_ms(id));
                 if time.is_zero() {
                     break "its delegation token has ended";
                 }
