@@ -404,7 +404,7 @@ pub fn import(text: &str, directories: Directories<'_>) -> Result<ImportedSettin
     importer.first_admin();
     for (key, value) in importer.given.clone() {
         if !importer.fates.contains_key(&key) {
-            importer.judge(&key, &value);
+            importer.import_remaining(&key, &value);
         }
     }
     importer.make_room_for_requests();

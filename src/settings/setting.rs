@@ -4,7 +4,7 @@ use std::borrow::Cow;
 
 use crate::SettingError;
 use crate::units::Unit;
-use crate::value::{Bound, Kind, judge};
+use crate::value::{Bound, Kind, check_value};
 
 /// One setting.
 #[derive(Debug)]
@@ -160,7 +160,7 @@ impl Setting {
     /// Kafka's sentence about the problem.
     pub fn check(&self, name: &str, value: &str) -> Result<(), SettingError> {
         let value = value.trim();
-        judge(self.kind, self.bound, value).map_err(|why| {
+        check_value(self.kind, self.bound, value).map_err(|why| {
             let is_number = value.parse::<i128>().is_ok();
             let unit = Unit::of(name).filter(|_| self.kind.is_whole_number() && !is_number);
             let hint = unit.map(|unit| format!(", or {}", unit.example()));
@@ -175,7 +175,7 @@ impl Setting {
 
     /// Whether the settings file may give it this value.
     pub fn accepts(&self, value: &str) -> bool {
-        judge(self.kind, self.bound, value).is_ok()
+        check_value(self.kind, self.bound, value).is_ok()
     }
 
     /// The allowed values, as a noun phrase for an error.

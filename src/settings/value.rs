@@ -100,7 +100,7 @@ impl Bound {
 ///
 /// # Errors
 /// Kafka's sentence about the problem.
-pub(crate) fn judge(kind: Kind, bound: Bound, value: &str) -> Result<(), String> {
+pub(crate) fn check_value(kind: Kind, bound: Bound, value: &str) -> Result<(), String> {
     let number = match kind {
         Kind::Boolean => {
             return match value.to_ascii_lowercase().as_str() {
@@ -264,7 +264,7 @@ mod tests {
             (Kind::List, Bound::ThrottledReplicas, "0-1", "the literal"),
         ];
         for (kind, bound, value, expected) in cases {
-            match judge(*kind, *bound, value) {
+            match check_value(*kind, *bound, value) {
                 Ok(()) => assert_eq!(*expected, "", "{value:?} as {kind:?} {bound:?}"),
                 Err(why) => assert!(
                     !expected.is_empty() && why.contains(expected),

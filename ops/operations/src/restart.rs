@@ -129,7 +129,7 @@ impl RestartSafety {
             }
             cut.extend(checkup.has_broken_link().then_some(other.number));
         }
-        let mut verdict = judge(node, &present, &topics, &minimums.collect());
+        let mut verdict = assess_restart(node, &present, &topics, &minimums.collect());
         verdict.reasons.extend(apart(node, &cut));
         verdict.safe = verdict.reasons.is_empty();
         Ok(verdict)
@@ -192,7 +192,7 @@ fn affected(
     ([offline, under_min, single, tight], caught_up)
 }
 
-fn judge(
+fn assess_restart(
     node: &Node,
     nodes: &[Node],
     topics: &[Topic],
@@ -299,7 +299,7 @@ mod tests {
             is_internal: false,
             partitions: [(0, partition)].into(),
         };
-        let found = judge(
+        let found = assess_restart(
             &nodes[0],
             &nodes,
             &[topic],

@@ -101,13 +101,13 @@ fn apply(config: &mut Config, assignment: &Assignment) -> Result<(), ConfigError
         }
         (Some(LISTENERS), Some(name), Some(key)) => {
             // The key first: a misspelt one must not leave a listener behind.
-            let (setting, text) = judge(table::in_file(LISTENERS, key), assignment)?;
+            let (setting, text) = checked_assignment(table::in_file(LISTENERS, key), assignment)?;
             let file = setting.file.expect("it was found by its place in the file");
             listener(config, name, assignment)?.set(file.key, &text);
             Ok(())
         }
         (Some(section), Some(key), None) if section != LISTENERS => {
-            let (setting, text) = judge(table::in_file(section, key), assignment)?;
+            let (setting, text) = checked_assignment(table::in_file(section, key), assignment)?;
             config.set(setting, &text);
             Ok(())
         }
@@ -116,7 +116,7 @@ fn apply(config: &mut Config, assignment: &Assignment) -> Result<(), ConfigError
 }
 
 /// The setting that an assignment names, with the value as text.
-fn judge<'a>(
+fn checked_assignment<'a>(
     setting: Option<&'a Setting>,
     assignment: &Assignment,
 ) -> Result<(&'a Setting, String), ConfigError> {

@@ -593,7 +593,7 @@ async fn alter(
 ) -> Vec<(Resource, Result<(), Refusal>)> {
     let twice = duplicates(wishes.iter().map(|(resource, _)| resource)).await;
     let twice: BTreeSet<Resource> = twice.into_iter().cloned().inserted();
-    let judge = |resource: &Resource, alteration| {
+    let to_command = |resource: &Resource, alteration| {
         authorize(call, Operation::AlterConfigs, resource.0, &resource.1)?;
         if twice.contains(resource) {
             let message = "Each resource must appear at most once.";
@@ -601,7 +601,7 @@ async fn alter(
         }
         let command = alteration_of(call, resource, alteration?)?;
         if validate_only {
-            call.judge(&command)?;
+            call.dry_run(&command)?;
             return Ok(None);
         }
         Ok(Some(command))
@@ -610,7 +610,7 @@ async fn alter(
     let mut judged = Vec::with_capacity(wishes.len());
     for (resource, alteration) in wishes {
         steps.take(STEPS_OF_A_COMMAND).await;
-        let command = judge(&resource, alteration);
+        let command = to_command(&resource, alteration);
         judged.push((resource, command));
     }
     carry_out(call, judged).await
@@ -647,7 +647,7 @@ fn topic_alteration(call: &Call<impl Host>, name: &str, mut alteration: Alterati
     };
     if call.cluster(|cluster| cluster.version() < SIXTH_VERSION)
         && alteration.removes(IN_SYNC_MIN)
-        && let Ok(delta) = call.judge(&command(alteration.clone()))
+        && let Ok(delta) = call.dry_run(&command(alteration.clone()))
         && let Some(Change::TopicConfigsSet { configs, .. }) = delta.changes.first()
         && let Some(safe) = configs.get(IN_SYNC_MIN)
     {

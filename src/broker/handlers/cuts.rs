@@ -127,7 +127,7 @@ async fn submit_rewind(call: &Call, request: &PrepareRewindRequest<'_>) -> Resul
     });
     // A link sends the floors of all its topics, and most of them need no write of the metadata.
     if request.is_floor
-        && (!call.cuts().needs_floor(&topic) || call.judge(&command)?.changes.is_empty())
+        && (!call.cuts().needs_floor(&topic) || call.dry_run(&command)?.changes.is_empty())
     {
         return Ok(());
     }

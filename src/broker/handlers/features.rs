@@ -175,7 +175,7 @@ async fn update(
         }
     }
     match command {
-        Some(command) if request.validate_only => call.judge(&command).map(drop),
+        Some(command) if request.validate_only => call.dry_run(&command).map(drop),
         Some(command) => call.submit(command).await.map(drop),
         None => Ok(()),
     }

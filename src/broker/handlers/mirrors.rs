@@ -149,7 +149,7 @@ fn described_topic(
 /// Submits a command, or only says whether the controller would accept it.
 async fn decide(call: &Call, command: Command, validate_only: bool) -> Result<(), Refusal> {
     if validate_only {
-        return call.judge(&command).map(drop);
+        return call.dry_run(&command).map(drop);
     }
     call.submit(command).await.map(drop)
 }

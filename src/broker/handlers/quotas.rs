@@ -267,7 +267,7 @@ pub(crate) async fn alter_client_quotas<'a>(
                 QuotaEntity::Address(address) => addresses::command_of(address, &entry)?,
             };
             if request.validate_only {
-                return call.judge(&command).map(|_| None);
+                return call.dry_run(&command).map(|_| None);
             }
             Ok(Some(command))
         });

@@ -80,7 +80,7 @@ pub(crate) async fn alter_tenant(
         }
         if request.validate_only {
             catch_up(call).await?;
-            return call.judge(&command).map(drop);
+            return call.dry_run(&command).map(drop);
         }
         call.submit(command).await.map(drop)
     };
@@ -167,7 +167,7 @@ async fn delete(call: &Call, request: &DeleteTenantRequest<'_>) -> Result<(), Re
         created,
         force: request.force,
     });
-    call.judge(&step)?;
+    call.dry_run(&step)?;
     if !request.force {
         check_unused(call, id).await?;
     }

@@ -101,7 +101,7 @@ pub(super) async fn create_each(
         }
     }
     let decisions = if request.validate_only {
-        judge_all(call, commands).await
+        dry_run_all(call, commands).await
     } else {
         repeated.warn();
         submit_all(call, commands).await
@@ -123,7 +123,7 @@ pub(super) async fn create_each(
 }
 
 /// What the controller would decide.
-async fn judge_all(
+async fn dry_run_all(
     call: &Call<impl Host>,
     commands: Vec<Command>,
 ) -> Vec<streambus_metadata::Decision> {
@@ -131,7 +131,7 @@ async fn judge_all(
     let mut steps = Steps::default();
     for command in commands {
         steps.take(STEPS_OF_A_COMMAND).await;
-        decisions.push(call.judge(&command).map(std::sync::Arc::new));
+        decisions.push(call.dry_run(&command).map(std::sync::Arc::new));
     }
     decisions
 }
@@ -195,7 +195,8 @@ async fn creation(call: &Call<impl Host>, topic: &CreatableTopic<'_>) -> Result<
         configs: configs.collect(),
     };
     // The controller counts the brokers of the listener with the most. Its refusals come first.
-    let refusal = unlisted(call, topic.replication_factor).filter(|_| call.judge(&command).is_ok());
+    let refusal =
+        unlisted(call, topic.replication_factor).filter(|_| call.dry_run(&command).is_ok());
     refusal.map_or(Ok(command), Err)
 }
 
@@ -462,7 +463,7 @@ pub(crate) async fn create_partitions(
         allowed.map_err(|code| call.denial(code))?;
         let command = growth(call, topic).await?;
         if request.validate_only {
-            call.judge(&command)?;
+            call.dry_run(&command)?;
             return Ok(None);
         }
         repeated.count(&topic.name, &command);

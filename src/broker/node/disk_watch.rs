@@ -65,7 +65,7 @@ pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
         }
         for (nth, time) in times.commits {
             let is_slow = slow.reported(nth, time, now().since_start());
-            judge(&start, (nth, &mut states[nth]), is_slow, time);
+            update_disk_state(&start, (nth, &mut states[nth]), is_slow, time);
         }
         if let Some(report) = shard.image(|image| news(&start, image, &states)) {
             // After a refusal, the next look reports again.
@@ -76,7 +76,7 @@ pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
     }
 }
 
-fn judge(
+fn update_disk_state(
     start: &Start,
     (nth, state): (usize, &mut DiskState),
     is_slow: Option<bool>,

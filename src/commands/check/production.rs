@@ -25,7 +25,11 @@ fn rule(is_there: bool, verdict: Verdict, found: impl Into<String>, remedy: &'st
 }
 
 /// A line for each problem that is there, or else one line with `sound`.
-fn judge(name: &'static str, sound: &str, rules: impl IntoIterator<Item = Rule>) -> Vec<Finding> {
+fn findings_of(
+    name: &'static str,
+    sound: &str,
+    rules: impl IntoIterator<Item = Rule>,
+) -> Vec<Finding> {
     let finding = |verdict, found, remedy| Finding {
         name,
         verdict,
@@ -62,12 +66,12 @@ pub(super) fn node(config: &Config, space: Option<(u64, u64)>) -> Vec<Finding> {
         "use the binary of `cargo build --release`",
     );
     let lines = [
-        judge("build", "a release build", [build]),
-        judge("data", "an absolute path with room", data(config, space)),
-        judge("quorum", "a cluster with racks", quorum(config)),
-        judge("new topics", "survive a lost node", new_topics(config)),
-        judge("access", "TLS, logins, ACLs and audit", access(config)),
-        judge("monitoring", "can see this node", monitoring(config)),
+        findings_of("build", "a release build", [build]),
+        findings_of("data", "an absolute path with room", data(config, space)),
+        findings_of("quorum", "a cluster with racks", quorum(config)),
+        findings_of("new topics", "survive a lost node", new_topics(config)),
+        findings_of("access", "TLS, logins, ACLs and audit", access(config)),
+        findings_of("monitoring", "can see this node", monitoring(config)),
     ];
     lines.concat()
 }
@@ -332,10 +336,10 @@ pub(super) fn cluster(found: &ClusterReadiness, verdict: Verdict) -> Vec<Finding
             "see `streambus cluster health`",
         ),
     ];
-    let mut findings = judge("nodes", &format!("all run, {} vote", found.voters), nodes);
+    let mut findings = findings_of("nodes", &format!("all run, {} vote", found.voters), nodes);
     if found.has_controller {
         let sound = format!("{}; all survive a lost node", found.topics);
-        findings.extend(judge("topics", &sound, topics));
+        findings.extend(findings_of("topics", &sound, topics));
     }
     findings
 }

@@ -288,7 +288,7 @@ impl Partition {
 
     /// Decides about a batch with a valid header and checksum. Changes nothing.
     pub fn admit(&self, batch: &BatchFacts, message_bytes_max: usize) -> Admission {
-        self.judge(batch, message_bytes_max, None)
+        self.decide_admission(batch, message_bytes_max, None)
     }
 
     /// Decides again about a batch whose transaction the coordinator has confirmed.
@@ -298,10 +298,10 @@ impl Partition {
         message_bytes_max: usize,
         verified: Verification,
     ) -> Admission {
-        self.judge(batch, message_bytes_max, Some(verified))
+        self.decide_admission(batch, message_bytes_max, Some(verified))
     }
 
-    fn judge(
+    fn decide_admission(
         &self,
         batch: &BatchFacts,
         message_bytes_max: usize,

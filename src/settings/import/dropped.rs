@@ -61,7 +61,7 @@ pub(super) const INTERNALS: &[&str] = &[
 
 impl Importer {
     /// Carries, drops or refuses a key that nothing has taken.
-    pub(super) fn judge(&mut self, key: &str, value: &str) {
+    pub(super) fn import_remaining(&mut self, key: &str, value: &str) {
         let name = bare(key);
         if name != key && key.contains(char::is_uppercase) {
             let reason = "Kafka ignores it, because the listener's name is not in lower case";

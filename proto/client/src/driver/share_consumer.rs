@@ -165,7 +165,7 @@ impl AsyncShareConsumer<'_> {
             if config.is_strict && outcome.is_ok() {
                 outcome = self.receive(*broker).await;
             }
-            self.judge(*broker, outcome)?;
+            self.end_failed_session(*broker, outcome)?;
             if config.is_strict
                 && let count @ 1.. = self.read(hand_on)?
             {
@@ -236,7 +236,7 @@ impl AsyncShareConsumer<'_> {
                 if outcome.is_ok() {
                     outcome = self.send_acknowledgements(broker).await;
                 }
-                self.judge(broker, outcome)?;
+                self.end_failed_session(broker, outcome)?;
             }
         }
         Ok(self.sessions.values().any(LinkedSession::owes_answer))
@@ -277,7 +277,7 @@ impl AsyncShareConsumer<'_> {
             let fetched = wanted.get(&broker).filter(|_| is_fetched).unwrap_or(&none);
             if self.sessions[&broker].session.must_acknowledge(fetched) {
                 let outcome = self.flush(broker).await;
-                self.judge(broker, outcome)?;
+                self.end_failed_session(broker, outcome)?;
             }
             let is_spent = |one: &LinkedSession| one.is_idle() && !one.session.holds_records();
             if !wanted.contains_key(&broker) && self.sessions.get(&broker).is_some_and(is_spent) {
@@ -332,7 +332,7 @@ impl AsyncShareConsumer<'_> {
         loop {
             for broker in self.brokers() {
                 let outcome = self.look_for_answer(broker).await;
-                self.judge(broker, outcome)?;
+                self.end_failed_session(broker, outcome)?;
             }
             let left_ms = end_ms.saturating_sub(self.client.now_ms());
             // A session that has got its receipts needs a fetch.
@@ -432,7 +432,7 @@ impl AsyncShareConsumer<'_> {
     }
 
     /// Ends a session whose request has failed as a whole.
-    fn judge(
+    fn end_failed_session(
         &mut self,
         broker: BrokerId,
         outcome: Result<(), ClientError>,

@@ -49,7 +49,7 @@ impl<H: Host> Call<H> {
     ///
     /// # Errors
     /// The refusal that [`Call::submit`] would return.
-    pub fn judge(&self, command: &Command) -> Result<Delta, Refusal> {
+    pub fn dry_run(&self, command: &Command) -> Result<Delta, Refusal> {
         self.authorize_command(command)?;
         let command = self.stored_command(command.clone())?;
         let judged = self.broker.image(|image| image.dry_run(&command));

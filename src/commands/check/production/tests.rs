@@ -87,7 +87,7 @@ fn only_warnings_that_cost_records_become_failures() {
         (Warn, false, Warn),
         (Verdict::Ok, true, Verdict::Ok),
     ] {
-        let mut findings = judge("security", "", [rule(true, verdict, "any words", "")]);
+        let mut findings = findings_of("security", "", [rule(true, verdict, "any words", "")]);
         findings[0].is_vital = is_vital;
         tighten(&mut findings);
         assert_eq!(findings[0].verdict, expected);

@@ -59,7 +59,10 @@ impl InputEpochs {
 ///
 /// # Errors
 /// If the query's own topic was cut. Its rows are gone for good.
-pub(super) fn judge(spec: &TaskSpec, cut: &Truncation) -> Result<(String, Option<QueryError>)> {
+pub(super) fn truncation_notice(
+    spec: &TaskSpec,
+    cut: &Truncation,
+) -> Result<(String, Option<QueryError>)> {
     let lost = format!("{cut}, after the query had read them");
     if !spec.is_source(spec.stage) {
         return Err(RefusalKind::Conflict.because(lost + BEGIN_AGAIN));

@@ -14,7 +14,7 @@ pub(super) struct RejectionWatch {
 
 impl RejectionWatch {
     /// Whether nine in ten of the recent rows were rejected. The counts are those since the start.
-    pub(super) fn judge(&mut self, status: &TaskStatus, unwritable: u64) -> bool {
+    pub(super) fn is_rejecting(&mut self, status: &TaskStatus, unwritable: u64) -> bool {
         let now = [
             // A tombstone passes even a query that can compute no row.
             status.records_out.saturating_sub(status.passed_tombstones),
@@ -57,7 +57,11 @@ mod tests {
             status.filtered += filtered;
             status.late += late;
             all_unwritable += unwritable;
-            assert_eq!(watch.judge(&status, all_unwritable), wanted, "{status:?}");
+            assert_eq!(
+                watch.is_rejecting(&status, all_unwritable),
+                wanted,
+                "{status:?}"
+            );
         }
     }
 }

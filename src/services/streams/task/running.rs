@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::name_guard::NameGuard;
 use super::pace::Lead;
-use super::position::{InputEpochs, judge};
+use super::position::{InputEpochs, truncation_notice};
 use super::rejections::RejectionWatch;
 use super::writers::{ReadingTurn, WriterWatch};
 use super::{STOP_WITHIN, TaskSpec};
@@ -231,7 +231,7 @@ impl<'a> RunningTask<'a> {
 
     /// Goes back to where the input was cut.
     fn go_back(&mut self, cut: &Truncation) -> Result<()> {
-        let (notice, pause) = judge(self.spec, cut)?;
+        let (notice, pause) = truncation_notice(self.spec, cut)?;
         self.outlets.notices.push(notice);
         self.writers = WriterWatch::default();
         self.next.offset = self.next.offset.min(cut.offsets.start.0);
@@ -488,7 +488,9 @@ impl<'a> RunningTask<'a> {
             counts.records.rejected += now.rejected - before.rejected;
             (self.committed, self.wrote_at) = (self.next, Instant::now());
             drop(counts);
-            let is_rejecting = self.rejections.judge(&status, self.outlets.unwritable);
+            let is_rejecting = self
+                .rejections
+                .is_rejecting(&status, self.outlets.unwritable);
             self.spec
                 .run
                 .board
