@@ -82,6 +82,10 @@ pub fn apply_within(
     })
 }
 
+/// Turns a command into the changes of the metadata that it needs, or refuses it.
+///
+/// `file` has the settings of the sender's configuration file. A command that changes many
+/// partitions runs in steps, and `range` has the positions of this step's partitions.
 fn decide(
     image: &Image,
     command: &Command,
@@ -101,6 +105,7 @@ fn decide(
             count,
             manual,
         } => create_partitions(image, topic, *count, manual.as_deref(), file)?,
+        // A topic that was created on too few nodes waits for more replicas, until a user ends that.
         Command::AlterTopicConfig { topic, alteration }
             if wanted_replicas::asks_to_stop_waiting(alteration) =>
         {
@@ -174,6 +179,7 @@ fn decide(
         Command::SetVote { node, votes } => members::set_vote(image, *node, *votes)?,
         Command::FinalizeVersion { version } => versions::finalize(image, *version)?,
         Command::RemoveNode { node } => members::remove_unless_last_copy(image, *node, file)?,
+        // The commands of `commands.rs`, each of which has its own rule.
         Command::Derived(command) => command.decide(image, file)?,
     })
 }

@@ -226,13 +226,18 @@ impl Comparison<'_> {
         Ok(end)
     }
 
-    /// Compares the offsets that both sides have.
+    /// Compares the offsets that both sides have, and describes the first difference, if any.
+    ///
+    /// `fork` is the offset at which the mirror switched to a topic with writers of its own. Later
+    /// records are not compared.
     fn compare_common_range(
         &mut self,
         partition: &TopicPartition,
         fork: Option<Offset>,
         is_compacted: bool,
     ) -> Result<Option<String>> {
+        // A compacted topic is compared by the latest value of each key, which is known only below
+        // the last stable offset.
         let isolation = if is_compacted {
             Isolation::ReadCommitted
         } else {

@@ -128,7 +128,8 @@ impl FormerReplicas {
         }
     }
 
-    /// Makes `recorded` match the image for one log, if that is on this node.
+    /// Notes whether the metadata list one log of this core as a former replica. The task that
+    /// reports former replicas uses `recorded` to correct the metadata without a scan of them.
     fn update_recorded(&self, record_key: OtherLane) {
         let (key, node, lane) = record_key;
         if node != self.image.with(NodeView::node) {

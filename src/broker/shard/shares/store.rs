@@ -156,8 +156,8 @@ impl LedGroup {
         })
     }
 
-    /// Handles the coordinator's answer for one partition: a load if `sequence` is 0, and otherwise
-    /// the confirmation of that change.
+    /// Handles the share coordinator's answer for one partition. If `sequence` is 0, the answer has
+    /// the stored progress. Otherwise it confirms the write of the progress with that number.
     async fn apply_sync_result(
         &self,
         share: &Rc<LedShare>,
@@ -182,6 +182,7 @@ impl LedGroup {
             }
             return loaded;
         }
+        // Fetches may have waited for this confirmation before they acquire more records.
         let could_lend = share.writes.may_lend();
         share.writes.set_stored(sequence);
         if !could_lend {

@@ -191,7 +191,8 @@ impl DownloadCache {
         })
     }
 
-    /// Records that a reader has got `bytes` of a part. `is_finished` if they were the part's last.
+    /// Records that a reader has got `bytes` of a part, which is one downloaded range of an object.
+    /// `is_finished` if they were the part's last. The reader's pace decides how far to read ahead.
     pub(super) fn record_served(
         self: &Rc<Self>,
         reader: ReaderId,

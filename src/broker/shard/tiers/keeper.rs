@@ -143,8 +143,10 @@ impl TierKeeper {
         self.conflicts.borrow().clone()
     }
 
-    /// Allows the keeper to start, and waits briefly until the leaders have checked their heads.
-    /// Call this when the metadata are current.
+    /// Starts tiered storage on this core. Call this when the metadata are current.
+    ///
+    /// A leader refuses records until it has compared the metadata's end of its uploaded log with
+    /// the object store. This waits briefly for that, so that the first producers need not retry.
     pub async fn begin(self: &Rc<Self>) {
         self.tiers.has_begun.set(true);
         self.start_if_needed();

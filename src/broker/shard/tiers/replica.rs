@@ -72,8 +72,8 @@ impl HostedPartition {
         });
     }
 
-    /// Sets `is_behind_tier`, which keeps a replica from leading while its log is shorter than the
-    /// uploaded log, or differs from it.
+    /// Sets `is_behind_tier` if this replica is the elected leader, and its log ends before the
+    /// records that are uploaded or deleted, or differs from them. Such a leader serves nobody.
     pub(crate) fn compare_with_tier(&mut self, key: PartitionKey, image: &NodeView) {
         let head = self.tier_head();
         // A leader's log can differ only after an unclean election. A comparison of the epochs
