@@ -262,12 +262,7 @@ impl CreateRequest {
         let is_partial = omissions
             .iter()
             .any(|one| matches!(one, Omission::Partition { .. } | Omission::Groups(_)));
-        // A release that reads only format 1 would take a partial backup for a whole one.
-        if survey.needs_first_format && !is_partial {
-            contents.offsets_ms = None;
-        } else {
-            contents.omissions = omissions.iter().map(Omission::to_string).collect();
-        }
+        contents.omissions = omissions.iter().map(Omission::to_string).collect();
         let chunks = || contents.topics.iter().flat_map(SavedTopic::chunks);
         let summary = Summary {
             id: [id, if is_partial { PARTIAL } else { "" }].concat(),

@@ -256,16 +256,6 @@ impl Contents {
                 && now.get(&*then.name).is_some_and(|it| it.id != then.id)
         })
     }
-
-    pub(crate) fn forget_leader_epochs(&mut self) {
-        let of_tenants = self.tenants.iter_mut().flat_map(|one| &mut one.groups);
-        for one in of_tenants
-            .chain(&mut self.groups)
-            .flat_map(|one| &mut one.offsets)
-        {
-            one.leader_epoch = None;
-        }
-    }
 }
 
 impl SavedTopic {

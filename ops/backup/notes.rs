@@ -135,8 +135,8 @@ pub enum Warning {
     /// The cluster has its own version of this, and keeps it.
     #[error("{0} differs from the backup, and stays as this cluster has it")]
     Differs(String),
-    /// The registry of this cluster version skips no ids after a restore.
-    #[error("before cluster version 3, schema ids that are newer than the backup are given again")]
+    /// The target is Kafka, whose registry skips no ids after a restore.
+    #[error("this cluster's registry gives schema ids again that are newer than the backup")]
     ReusedSchemaIds,
     /// A restored ACL reaches topics that are not from the backup.
     #[error("the ACL to {acl} also opens this cluster's own {}", some_of(.topics))]
@@ -268,9 +268,9 @@ pub enum Omission {
         "topic {0} ends later than the other topics, because compaction or retention kept overtaking the backup; positions that it holds may be ahead of their records"
     )]
     BeyondCut(String),
-    /// All stored queries, on request or before cluster version 3.
+    /// All stored queries, on request.
     #[error(
-        "stored queries are not in the backup, which needs cluster version 3 and no --no-queries; create them again after a restore"
+        "stored queries are not in the backup, because of --no-queries; create them again after a restore"
     )]
     Queries,
     /// The position of one query.

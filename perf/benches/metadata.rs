@@ -53,7 +53,7 @@ fn set_fenced(image: &mut Image, node: NodeId, is_fenced: bool) -> usize {
 }
 
 fn three_nodes() -> Image {
-    let mut image = Image::default();
+    let mut image = Image::of_version(streambus_metadata::Versions::OWN.newest);
     for node in [0, 1, 2].map(NodeId) {
         let directory = DataDirectory {
             raft_id: u64::from(node.0),
@@ -63,6 +63,7 @@ fn three_nodes() -> Image {
         let registration = Registration {
             cores: 8,
             lanes: 8,
+            versions: streambus_metadata::Versions::OWN,
             ..Registration::default()
         };
         run(

@@ -36,6 +36,7 @@ mod late_writes;
 mod listeners;
 mod locks;
 mod metrics;
+mod migration;
 mod open_files;
 mod open_lanes;
 mod prepare;

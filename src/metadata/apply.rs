@@ -75,10 +75,11 @@ pub fn apply_within(
     changes.extend(image.tables().orphans(&changes));
     let changes = UncleanElection::with_records(image, command, changes);
     let changes = former_replicas::follow_changes(image, changes);
+    versions::check_formats(image, &changes)?;
     Ok(Delta {
         after: image.index(),
         index: image.index().next(),
-        changes: eligible::clear_outdated(image, versions::written(image, changes)?),
+        changes: eligible::clear_outdated(image, changes),
     })
 }
 
@@ -228,7 +229,7 @@ pub(crate) fn create_topic(
     let current = |name: &str| topic_value(&layers, None, name);
     let configs = alteration::replaced(configs, &topic_rules(&current))?;
     topics::check_together(&configs)?;
-    check_validation(image, name, &configs)?;
+    check_validation(name, &configs)?;
     let (partitions, factor) = match layout {
         Layout::Auto {
             partitions,
@@ -263,17 +264,15 @@ pub(crate) fn create_topic(
         ));
     }
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
-    replication::check_caching(image, &configs)?;
-    conditions::check(image, name, &configs)?;
-    majority::check_topic(image, &configs, replicas)?;
-    dead_letters::check_version(image, &configs)?;
+    conditions::check(name, &configs)?;
+    majority::check_topic(&configs, replicas)?;
     let created = Change::TopicCreated {
         name: name.to_owned(),
         id,
         partitions,
         configs,
     };
-    let wanted = wanted_replicas::store(image, id, factor, replicas)?;
+    let wanted = wanted_replicas::store(image, id, factor, replicas);
     Ok([created].into_iter().chain(wanted).collect())
 }
 
@@ -556,7 +555,7 @@ fn create_partitions(
         None => auto_places(image, added, factor)?,
     };
     let placed = partitions.first().map_or(0, |place| place.replicas.len());
-    let wanted = wanted_replicas::store(image, topic.id, factor, placed)?;
+    let wanted = wanted_replicas::store(image, topic.id, factor, placed);
     let added = Change::PartitionsAdded {
         id: topic.id,
         first,
@@ -594,8 +593,7 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     super::restore_holds::carry_over_hold(&topic.configs, alteration, &mut configs);
-    replication::check_caching(image, &configs)?;
-    conditions::check(image, name, &configs)?;
+    conditions::check(name, &configs)?;
     let replicas = if image.asks_for_majority(topic) {
         // A cancelled reassignment may have left too few replicas for majority commits. That must
         // not block changes of other settings.
@@ -604,10 +602,9 @@ fn alter_topic_config(
         let planned = |index| reassignments::planned_replicas(image, topic.id, index);
         (0..topic.partition_count()).map(planned).min()
     };
-    majority::check_topic(image, &configs, replicas.unwrap_or(usize::MAX))?;
-    dead_letters::check_version(image, &configs)?;
+    majority::check_topic(&configs, replicas.unwrap_or(usize::MAX))?;
     check_stays_compacted(topic, &configs)?;
-    check_validation(image, name, &configs)?;
+    check_validation(name, &configs)?;
     topics::check_together(&configs)?;
     Ok(Change::TopicConfigsSet {
         id: topic.id,
@@ -629,8 +626,8 @@ fn check_stays_compacted(topic: &Topic, configs: &ConfigMap) -> Result<(), Refus
     Err(Refusal::new(ErrorCode::InvalidConfig, message))
 }
 
-/// Nodes of the first version would ignore the settings of validation, and take any record.
-fn check_validation(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(), Refusal> {
+/// Refuses the validation of the registry's own topic.
+fn check_validation(topic: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     let Some(name) = configs.keys().find(|name| validation::is_setting(name)) else {
         return Ok(());
     };
@@ -638,7 +635,7 @@ fn check_validation(image: &Image, topic: &str, configs: &ConfigMap) -> Result<(
         let message = format!("{name} cannot be set for {topic}: it holds the schemas themselves");
         return Err(Refusal::new(ErrorCode::InvalidConfig, message));
     }
-    image.require_version(versions::SECOND_VERSION)
+    Ok(())
 }
 
 fn existing_topic<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
@@ -710,8 +707,7 @@ fn alter_broker_config(
         current: &current,
     };
     let configs = alteration::altered(before, alteration, &rules)?;
-    dead_letters::check_version(image, &configs)?;
-    majority::check_brokers(image, scope, &configs)?;
+    majority::check_brokers(scope, &configs)?;
     let cordoned = configs
         .get(CORDONED)
         .filter(|now| before.get(CORDONED) != Some(now));

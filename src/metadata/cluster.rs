@@ -52,7 +52,7 @@ impl InSyncChange {
     /// Asks to elect a replica that has more records than the leader. `successor` is that replica's
     /// node and its broker epoch. A leader that `has_lost` records leaves the ISR.
     ///
-    /// The request is encoded as an ISR of the successor alone. Earlier releases refuse that.
+    /// The request is encoded as an ISR of the successor alone.
     pub fn succession(
         key: PartitionKey,
         place: &PartitionPlace,
@@ -283,7 +283,7 @@ pub(super) fn register(
         broker_epoch: image.index().next().0,
         ..registration.clone()
     };
-    let rebalance = image.rebalance_for(node, &registration, image.version());
+    let rebalance = image.rebalance_for(node, &registration);
     let mut changes = vec![
         Change::NodeRegistered { node, registration },
         Change::NodeFenced {

@@ -276,7 +276,7 @@ pub struct ManualPartition {
     /// cores of one node, that node repeats, and the controller replaces the repetition by another.
     pub replicas: Vec<NodeId>,
     /// The lanes of the first `lanes.len()` replicas, 255 at most. The other replicas get the least
-    /// loaded lanes. The format of the first cluster version holds only one lane.
+    /// loaded lanes.
     pub lanes: Vec<u16>,
 }
 

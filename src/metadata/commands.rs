@@ -75,5 +75,5 @@ crate::command::commands! {
     121 => tier_folders::ForgetTierFolder since 4;
     140 => metric_subscriptions::AlterSubscription since 5;
     #[cfg(test)]
-    65_535 => tests::WriteNote since 2;
+    65_535 => tests::WriteNote since 6;
 }

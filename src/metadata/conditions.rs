@@ -10,17 +10,11 @@ use streambus_settings::conditions::mode;
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::topics::UNCLEAN_ELECTION;
 
-use crate::{FIFTH_VERSION, Image, Refusal};
+use crate::Refusal;
 
 /// Checks that a topic with conditional appends may have them. An inherited unclean election needs
 /// no check: [`crate::tables::SafeDefaults::resolve`] turns it off for such a topic.
-pub(super) fn check(image: &Image, name: &str, configs: &ConfigMap) -> Result<(), Refusal> {
-    if planted::on("conditions-at-any-version") {
-        return Ok(());
-    }
-    if configs.contains_key(APPEND_CONDITIONS) {
-        image.require_version(FIFTH_VERSION)?;
-    }
+pub(super) fn check(name: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     if planted::on("conditions-with-reused-offsets") {
         return Ok(());
     }

@@ -10,9 +10,8 @@ use streambus_settings::conditions;
 use streambus_settings::groups::GroupsConfig;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::shares::{self, DEAD_LETTER_TOPIC, ShareOptions, TAKES_DEAD_LETTERS};
-use streambus_settings::table::needs_fourth_version;
 
-use crate::{FOURTH_VERSION, Image, Refusal, THIRD_VERSION, Topic, topic_name};
+use crate::{Image, Refusal, Topic, topic_name};
 
 /// Where dead letters go.
 #[derive(Debug)]
@@ -102,17 +101,6 @@ impl Image {
     }
 }
 
-/// Refuses the settings that a node of an earlier release would not know.
-pub(super) fn check_version(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
-    if configs.keys().any(|name| shares::is_extension(name)) {
-        image.require_version(THIRD_VERSION)?;
-    }
-    if configs.keys().any(|name| needs_fourth_version(name)) {
-        image.require_version(FOURTH_VERSION)?;
-    }
-    Ok(())
-}
-
 /// Checks the new settings of a group. A target that stays is not checked again, so that a deleted
 /// topic does not block other changes.
 pub(super) fn check_group(
@@ -121,7 +109,6 @@ pub(super) fn check_group(
     group: &str,
     configs: &ConfigMap,
 ) -> Result<(), Refusal> {
-    check_version(image, configs)?;
     let before = ShareOptions::of(image.group_configs(group)).dead_letter_topic;
     let named = ShareOptions::of(Some(configs)).dead_letter_topic;
     let Some(name) = named.filter(|name| Some(name) != before.as_ref()) else {

@@ -26,8 +26,7 @@ impl Image {
         }
         self.changed_nodes(newer, &mut changes);
         self.changed_configs(newer, &mut changes);
-        let records = newer.tables().since(Some(self.tables()));
-        changes.extend(records.map(|change| change.in_version(newer.version())));
+        changes.extend(newer.tables().since(Some(self.tables())));
         // Deletions come first: a new topic may have the name of a deleted one.
         let deleted = self
             .topics()
@@ -174,8 +173,9 @@ mod tests {
     fn the_difference_leads_from_each_image_to_each_later_one() {
         // Proves that the difference of any two images of one history misses no change, whatever
         // happened between them.
-        let mut images = vec![Image::default()];
-        for change in samples() {
+        let mut images = vec![Image::of_version(5)];
+        let is_older = |it: &Change| matches!(it, Change::VersionFinalized { version: ..5 });
+        for change in samples().into_iter().filter(|it| !is_older(it)) {
             let mut image = images[images.len() - 1].clone();
             image.absorb(&Delta {
                 after: image.index(),

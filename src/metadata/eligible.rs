@@ -23,7 +23,6 @@ use super::delta::Change;
 use super::image::{ConfigScope, Image, PartitionPlace, Topic};
 use super::majority::is_asked_for_internal;
 use super::places;
-use super::versions::SECOND_VERSION;
 
 /// Clears the eligible replicas wherever records may be committed without them after `changes`.
 ///
@@ -37,7 +36,7 @@ pub(super) fn clear_outdated(image: &Image, mut changes: Vec<Change>) -> Vec<Cha
             && let Some(topic) = image.topic_by_id(*id)
         {
             let defaults = image.safe_defaults_after(*id, &changes);
-            let is_other_minimum = defaults.in_sync_min(configs, shared_minimum(image))
+            let is_other_minimum = defaults.in_sync_min(configs, cluster_minimum(image))
                 != in_sync_min_of(image, topic);
             if is_other_minimum || configs.get(COMMIT_QUORUM) != topic.configs.get(COMMIT_QUORUM) {
                 reconfigured_topics.push(topic);
@@ -116,14 +115,7 @@ pub(super) fn is_under_min_isr(image: &Image, key: PartitionKey, place: &Partiti
 /// The lowest `min.insync.replicas` that any leader of the topic enforces.
 pub(super) fn in_sync_min_of(image: &Image, topic: &Topic) -> usize {
     let defaults = image.safe_defaults(topic.id);
-    defaults.in_sync_min(&topic.configs, shared_minimum(image))
-}
-
-/// The cluster's `min.insync.replicas`, if every node follows it.
-fn shared_minimum(image: &Image) -> Option<usize> {
-    // A controller of the first version keeps replicas eligible when the cluster's value changes,
-    // and a leader of that version may have a lower value of its own.
-    cluster_minimum(image).filter(|_| image.version() >= SECOND_VERSION)
+    defaults.in_sync_min(&topic.configs, cluster_minimum(image))
 }
 
 /// The `min.insync.replicas` that was set for the whole cluster.
@@ -152,16 +144,15 @@ mod tests {
 
     #[test]
     fn only_a_minimum_that_every_leader_uses_makes_replicas_eligible() {
-        // Each row: the cluster's version, who has the value 2, and whether node 1 is eligible.
+        // Each row: who has the value 2, and whether node 1 is eligible.
         let two = [(IN_SYNC_MIN, "2")];
-        for (version, scope, is_eligible) in [
-            (2, Some(ConfigScope::Cluster), true),
-            (1, Some(ConfigScope::Cluster), false),
-            (2, Some(ConfigScope::Node(NodeId(0))), false),
-            (2, None, false),
+        for (scope, is_eligible) in [
+            (Some(ConfigScope::Cluster), true),
+            (Some(ConfigScope::Node(NodeId(0))), false),
+            (None, false),
         ] {
             let file = if scope.is_none() { &two[..] } else { &[] };
-            let mut cluster = TestCluster::new(version, 3, file);
+            let mut cluster = TestCluster::new(5, 3, file);
             if let Some(scope) = scope {
                 cluster.set(scope, &two);
             }
@@ -184,7 +175,7 @@ mod tests {
             (&[], &[two, other], true),
             (&[two], &[], true),
         ] {
-            let mut cluster = TestCluster::new(2, 3, &[]);
+            let mut cluster = TestCluster::new(5, 3, &[]);
             cluster.set(ConfigScope::Cluster, &[two]);
             let mut cluster = after_two_failures(cluster, own);
             cluster.set(ConfigScope::Cluster, new);
@@ -202,7 +193,7 @@ mod tests {
             ("3", &[], 3),
             ("3", &[(IN_SYNC_MIN, "1")], 1),
         ] {
-            let mut cluster = TestCluster::new(2, 3, &[(IN_SYNC_MIN, "1")]);
+            let mut cluster = TestCluster::new(5, 3, &[(IN_SYNC_MIN, "1")]);
             cluster.set(ConfigScope::Cluster, &[(IN_SYNC_MIN, "2")]);
             cluster.set(ConfigScope::Node(NodeId(0)), &[(IN_SYNC_MIN, of_node)]);
             cluster.create(auto(3), own).unwrap();

@@ -74,8 +74,5 @@ pub use table::{Edit, Listed, Record, Table};
 pub use tables::core_moves::{MoveStage, MoveStep};
 pub use tables::node_disks::DiskState;
 pub use takeover::take_over;
-pub use versions::{
-    FIFTH_VERSION, FIRST_VERSION, FOURTH_VERSION, SECOND_VERSION, SIXTH_VERSION, THIRD_VERSION,
-    Versions,
-};
+pub use versions::{FIFTH_VERSION, FIRST_VERSION, SIXTH_VERSION, Versions};
 pub use view::{Identity, NodeFile, NodeView, ShownSettings};

@@ -15,10 +15,7 @@ use streambus_settings::quorum::{
 };
 
 use crate::derived::AsPlain;
-use crate::{
-    Change, ConfigScope, Decide, FOURTH_VERSION, Image, NodeFile, NodeId, PartitionPlace, Refusal,
-    Topic,
-};
+use crate::{Change, ConfigScope, Decide, Image, NodeFile, NodeId, PartitionPlace, Refusal, Topic};
 
 #[cfg(test)]
 mod tests;
@@ -102,15 +99,10 @@ pub(crate) fn is_asked_for_internal(cluster: &ConfigMap) -> bool {
 }
 
 /// Checks the settings of a topic with this many replicas.
-pub(crate) fn check_topic(
-    image: &Image,
-    configs: &ConfigMap,
-    replicas: usize,
-) -> Result<(), Refusal> {
+pub(crate) fn check_topic(configs: &ConfigMap, replicas: usize) -> Result<(), Refusal> {
     let Some(is_asked) = asks_for_majority(configs, COMMIT_QUORUM) else {
         return Ok(());
     };
-    image.require_version(FOURTH_VERSION)?;
     let why = if is_asked && caching::is_asked(configs) {
         format!("can't be combined with {WRITE_CACHING}=true; choose one of them")
     } else if is_asked && replicas < REPLICAS_MIN {
@@ -125,11 +117,7 @@ pub(crate) fn check_topic(
 }
 
 /// Checks the settings of the cluster or of a node.
-pub(crate) fn check_brokers(
-    image: &Image,
-    scope: ConfigScope,
-    configs: &ConfigMap,
-) -> Result<(), Refusal> {
+pub(crate) fn check_brokers(scope: ConfigScope, configs: &ConfigMap) -> Result<(), Refusal> {
     if !configs.contains_key(INTERNAL_COMMIT_QUORUM) {
         return Ok(());
     }
@@ -138,7 +126,7 @@ pub(crate) fn check_brokers(
             format!("{INTERNAL_COMMIT_QUORUM} can't hold for one broker; set it for the cluster");
         return Err(Refusal::new(ErrorCode::InvalidRequest, message));
     }
-    image.require_version(FOURTH_VERSION)
+    Ok(())
 }
 
 /// A leader sets the slack of its partitions. Their eligible replicas stop being members.

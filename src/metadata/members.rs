@@ -444,7 +444,7 @@ mod tests {
 
     /// Nodes 0, 1 and 2 vote and serve. The topic `t` has a partition for each list of replicas.
     fn cluster(replicas: &[&[u16]]) -> Image {
-        let mut image = Image::default();
+        let mut image = Image::of_version(5);
         let voters = [0, 1, 2].map(member).to_vec();
         let mut changes = vec![Change::VotersSet { voters }];
         changes.extend([0, 1, 2].map(|node| Change::NodeRegistered {

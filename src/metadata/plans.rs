@@ -114,9 +114,9 @@ mod tests {
             (2, &[1, 0, 1_001], &[1, 1_001], Some(3)),
             (1, &[1, 0], &[1], Some(2)),
         ] {
-            let mut created = TestCluster::new(2, nodes, &[]);
+            let mut created = TestCluster::new(5, nodes, &[]);
             created.create(assigned(plan), &[]).unwrap();
-            let mut moved = TestCluster::new(2, nodes, &[]);
+            let mut moved = TestCluster::new(5, nodes, &[]);
             moved.create(assigned(&[1]), &[]).unwrap();
             moved.reassign(plan).unwrap();
             for mut cluster in [created, moved] {
@@ -140,7 +140,7 @@ mod tests {
             (&[9_000], "node 9, but no such node"),
             (&[2], "node 0, which has no lane 2"),
         ] {
-            let mut cluster = TestCluster::new(2, 3, &[]);
+            let mut cluster = TestCluster::new(5, 3, &[]);
             let refusal = cluster.create(assigned(plan), &[]).unwrap_err();
             assert!(refusal.message.contains(part), "{refusal}");
             cluster.create(assigned(&[0]), &[]).unwrap();

@@ -29,7 +29,6 @@ use super::image::{Image, PartitionPlace, Replica, Topic};
 use super::node::NodeId;
 use super::placement::Placement;
 use super::tables::{core_moves, log_polls, wanted_replicas};
-use super::versions::FIRST_VERSION;
 use super::{places, plans};
 
 /// A running reassignment of a partition.
@@ -73,7 +72,7 @@ impl Reassignment {
         if image.is_leaving_tier(topic.id) {
             return Vec::new();
         }
-        if self.has_caught_up(image, place, in_sync_min.max(in_sync_min_of(image, topic))) {
+        if self.has_caught_up(place, in_sync_min.max(in_sync_min_of(image, topic))) {
             return self.removing(place).collect();
         }
         if !self.has_enough_replicas(image, topic, place) {
@@ -95,28 +94,19 @@ impl Reassignment {
     /// Whether the target can do without the old replicas: all added replicas are in sync, and at
     /// least `in_sync_min` replicas of the target. A lagging replica that stays is not awaited,
     /// because it would lag just as much without the reassignment.
-    fn has_caught_up(&self, image: &Image, place: &PartitionPlace, in_sync_min: usize) -> bool {
+    fn has_caught_up(&self, place: &PartitionPlace, in_sync_min: usize) -> bool {
         let is_in_sync = |node: &NodeId| place.in_sync.contains(node);
         let in_sync = self.target.iter().filter(|node| is_in_sync(node)).count();
         in_sync == self.target.len()
-            || (in_sync >= in_sync_min.max(1)
-                && self.adding().all(|node| is_in_sync(&node))
-                && ends_without_stragglers(image))
+            || (in_sync >= in_sync_min.max(1) && self.adding().all(|node| is_in_sync(&node)))
     }
 
     /// Whether nothing is left to wait for. A reassignment that is cancelled, or that only changes
     /// the order, waits for no replica.
     fn has_arrived(&self, image: &Image, topic: &Topic, place: &PartitionPlace) -> bool {
         let keeps_all = self.target.len() == self.before.len() && self.adding().next().is_none();
-        keeps_all || self.has_caught_up(image, place, in_sync_min_of(image, topic))
+        keeps_all || self.has_caught_up(place, in_sync_min_of(image, topic))
     }
-}
-
-/// Whether each node in service ends a reassignment while a replica of the target is behind. A
-/// controller of the first release does not, and a leader would ask it again and again.
-fn ends_without_stragglers(image: &Image) -> bool {
-    let mut nodes = image.nodes();
-    nodes.all(|(node, known)| known.versions.newest > FIRST_VERSION || !image.serves(node))
 }
 
 /// A place for a replica, chosen by a client.
@@ -160,7 +150,7 @@ pub(super) fn start(
     let mut placement = Placement::new(image);
     let destinations = &plans::on_distinct_nodes(image, &mut placement, asked, &place.replicas);
     if let Some(topic) = image.topic_by_id(id) {
-        super::majority::check_topic(image, &topic.configs, destinations.len())?;
+        super::majority::check_topic(&topic.configs, destinations.len())?;
     }
     let reassignment = Reassignment {
         target: destinations.iter().map(|one| one.node).collect(),
@@ -195,7 +185,7 @@ pub(super) fn start(
         id,
         asked.len(),
         destinations.len(),
-    )?);
+    ));
     Ok(changes)
 }
 

@@ -5,10 +5,9 @@ use streambus_settings::caching;
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, TopicSettings, TopicsConfig};
 
-use super::command::Refusal;
 use super::eligible;
 use super::image::{ConfigScope, Image, Topic};
-use super::versions::{SIXTH_VERSION, THIRD_VERSION};
+use super::versions::SIXTH_VERSION;
 use super::view::NodeFile;
 
 /// With this many replicas and two of them in sync, a topic takes records while any one node is
@@ -39,14 +38,6 @@ impl Image {
     pub fn usual_replication_factor(&self) -> usize {
         self.nodes().len().clamp(1, SAFE_REPLICAS)
     }
-}
-
-/// Checks a topic that sets `write.caching`.
-pub(super) fn check_caching(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
-    if configs.contains_key(caching::WRITE_CACHING) {
-        image.require_version(THIRD_VERSION)?;
-    }
-    Ok(())
 }
 
 /// The node's own `min.insync.replicas`, if it is above the cluster's. A topic with `write.caching`
@@ -111,7 +102,7 @@ mod tests {
             (3, Some((least, "3")), -1, None, (3, 3)),
             (3, None, -1, Some((least, "1")), (3, 1)),
         ] {
-            let mut cluster = TestCluster::new(1, nodes, file.as_slice());
+            let mut cluster = TestCluster::new(5, nodes, file.as_slice());
             if nodes > 1 {
                 cluster.fence(1, true);
             }
@@ -124,7 +115,7 @@ mod tests {
     #[test]
     fn a_value_that_was_set_at_run_time_is_kept() {
         for scope in [ConfigScope::Cluster, ConfigScope::Node(NodeId(1))] {
-            let mut cluster = TestCluster::new(1, 3, &[]);
+            let mut cluster = TestCluster::new(5, 3, &[]);
             cluster.set(scope, &[(IN_SYNC_MIN, "1")]);
             cluster.create(auto(3), &[]).unwrap();
             assert_eq!(cluster.in_sync_min(), 1, "{scope:?}");

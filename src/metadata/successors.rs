@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::{Change, Image, NodeId, SECOND_VERSION};
+use crate::{Change, Image, NodeId};
 
 /// Up to this many elections keep the order of the ISR, as Kafka does. Operators may have chosen
 /// that order, and so few partitions leave little to even out.
@@ -15,10 +15,6 @@ const IN_ORDER_MAX: usize = 3;
 /// Rewrites the elections in `changes`, so that equally good nodes take turns as the new leader.
 /// The election of a preferred leader stays as it is.
 pub(crate) fn spread_leaders(image: &Image, mut changes: Vec<Change>) -> Vec<Change> {
-    // In the first version, only its place at the back keeps an older copy from leading.
-    if image.version() < SECOND_VERSION {
-        return changes;
-    }
     let elections = changes.iter_mut().filter_map(|change| {
         let Change::PartitionChanged { id, index, place } = change else {
             return None;
@@ -57,22 +53,8 @@ mod tests {
     use crate::{Command, ConfigScope, Layout, NodeId};
 
     #[test]
-    fn the_first_version_elects_the_front_of_the_isr() {
-        let mut cluster = TestCluster::new(1, 3, &[]);
-        let layout = Layout::Auto {
-            partitions: 60,
-            replication_factor: 3,
-        };
-        cluster.create(layout, &[]).unwrap();
-        cluster.fence(0, true);
-        for place in &cluster.0.topic("t").unwrap().partitions {
-            assert_eq!(place.leader, place.in_sync[0]);
-        }
-    }
-
-    #[test]
     fn ranges_fence_a_node_as_one_command_does() {
-        let mut cluster = TestCluster::new(1, 3, &[]);
+        let mut cluster = TestCluster::new(5, 3, &[]);
         let layout = Layout::Auto {
             partitions: 60,
             replication_factor: 3,
@@ -98,8 +80,13 @@ mod tests {
         }
         cluster.fence(0, true);
         assert!(!image.serves(node));
+        // Each range spreads its own elections, so only the leaders may differ.
         let places = |image: &crate::Image| image.topic("t").unwrap().partitions.clone();
-        assert_eq!(places(&image), places(&cluster.0));
+        for (mut ranged, whole) in places(&image).into_iter().zip(places(&cluster.0)) {
+            assert!(ranged.in_sync.contains(&ranged.leader));
+            ranged.leader = whole.leader;
+            assert_eq!(ranged, whole);
+        }
     }
 
     #[test]
@@ -107,7 +94,7 @@ mod tests {
         for (nodes, replication_factor, dies) in
             [(3, 3, true), (3, 3, false), (3, 2, true), (5, 3, true)]
         {
-            let mut cluster = TestCluster::new(3, nodes, &[]);
+            let mut cluster = TestCluster::new(5, nodes, &[]);
             cluster
                 .create(
                     Layout::Auto {

@@ -33,7 +33,8 @@ pub trait Record: Clone + Debug + Eq {
         None
     }
 
-    /// The same change as earlier cluster versions write it, if they know this fact.
+    /// The same change as earlier cluster versions write it, if they know this fact. A snapshot
+    /// that is taken during a migration must stay readable for the old release.
     fn earlier_form(_: &Edit<Self>) -> Option<Change> {
         None
     }

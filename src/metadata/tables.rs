@@ -73,5 +73,5 @@ crate::table::tables! {
     221 => tier_heads::TierHead since 4 as Nodes;
     240 => metric_subscriptions::MetricSubscription since 5 as MetricSubscriptions;
     #[cfg(test)]
-    65_535 => tests::Note since 2 as Nodes;
+    65_535 => tests::Note since 6 as Nodes;
 }

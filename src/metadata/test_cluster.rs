@@ -6,6 +6,7 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::layers::ConfigMap;
 
+use crate::tables::log_polls::{AnswerPolls, ClosePolls, LogPoll, PollAnswer, PolledLog};
 use crate::{
     Alteration, Change, Command, ConfigScope, Delta, Destination, Endpoint, Identity, Image,
     InSyncChange, Layout, Limits, ManualPartition, NodeFile, NodeId, NodeView, PartitionPlace,
@@ -50,6 +51,34 @@ fn on(brokers: &[u16]) -> ManualPartition {
     ManualPartition {
         replicas: brokers.iter().map(|id| NodeId(id / 1_000)).collect(),
         lanes: brokers.iter().map(|id| id % 1_000).collect(),
+    }
+}
+
+/// Lets `node` alone answer the poll of a partition, and closes that. Does nothing without a poll.
+pub(crate) fn close_poll(image: &mut Image, key: PartitionKey, node: NodeId) {
+    let Some((poll, _)) = LogPoll::of(image, key) else {
+        return;
+    };
+    let answers = vec![PollAnswer {
+        key,
+        leader_epoch: poll.leader_epoch,
+        log: PolledLog {
+            node,
+            broker_epoch: image.registration(node).unwrap().broker_epoch,
+            last_epoch: Some(0),
+            end: 1,
+            has_hole: false,
+        },
+    }];
+    let file = NodeFile {
+        node,
+        settings: Arc::default(),
+        limits: Limits::default(),
+    };
+    let keys = vec![key];
+    for command in [AnswerPolls { answers }.into(), ClosePolls { keys }.into()] {
+        let delta = crate::apply(image, &command, &file).unwrap();
+        image.absorb(&delta);
     }
 }
 

@@ -2,6 +2,9 @@
 //!
 //! A release knows a range of versions, and writes only what the cluster's version allows. So nodes
 //! are upgraded one by one, and can go back, until an operator finalizes the new version (KIP-584).
+//!
+//! A cluster below that range is migrated to the start of the range before any node serves. So the
+//! rules never see an older version. Only readers of stored metadata do.
 
 use std::fmt;
 
@@ -12,15 +15,8 @@ use super::command::Refusal;
 use super::delta::Change;
 use super::image::Image;
 
-/// The version of a cluster that has never finalized one.
+/// The version of stored metadata that name none.
 pub const FIRST_VERSION: u8 = 1;
-/// The version with tables of records, derived encodings, and one port between nodes.
-pub const SECOND_VERSION: u8 = 2;
-/// The version with the formats of release 0.3. The manual's page on upgrades lists them.
-pub const THIRD_VERSION: u8 = 3;
-
-/// The version with the formats of release 0.4.
-pub const FOURTH_VERSION: u8 = 4;
 /// The version with the formats of release 0.5.
 pub const FIFTH_VERSION: u8 = 5;
 /// The version with the formats of release 0.6.
@@ -46,11 +42,15 @@ impl Default for Versions {
 }
 
 impl Versions {
-    /// Those of this release. A release with a new format raises `newest`.
+    /// Those of this release. A release with a new format raises `newest`. `oldest` is the newest
+    /// version of the previous release.
     pub const OWN: Versions = Versions {
-        oldest: FIRST_VERSION,
+        oldest: FIFTH_VERSION,
         newest: SIXTH_VERSION,
     };
+
+    /// The two ways from an older cluster to [`Versions::OWN`].
+    pub const WAYS_TO_UPGRADE: &str = "stop all nodes and start them with this release, or upgrade them one by one to release 0.5 and run `streambus cluster upgrade finalize` there";
 
     /// Whether `version` is one of them.
     pub fn has(self, version: u8) -> bool {
@@ -67,9 +67,7 @@ impl Versions {
             _ if version > self.newest => {
                 "start a later release, because a finalized upgrade can't be undone"
             }
-            _ => {
-                "first upgrade to a release in between, and run `streambus cluster upgrade finalize`"
-            }
+            _ => Versions::WAYS_TO_UPGRADE,
         };
         let message =
             format!("the cluster has version {version}, and this release knows {self}; {remedy}");
@@ -100,6 +98,16 @@ impl fmt::Display for Versions {
 }
 
 impl Image {
+    /// The empty metadata of a cluster with this version.
+    pub fn of_version(version: u8) -> Image {
+        let mut bytes = Vec::new();
+        Change::VersionFinalized { version }.encode(&mut bytes);
+        let mut image = Image::default();
+        let restored = image.restore(image.index(), &bytes);
+        restored.expect("an empty image accepts any version");
+        image
+    }
+
     /// Checks that the cluster has finalized this version. Every feature with a new format asks.
     ///
     /// # Errors
@@ -115,13 +123,10 @@ impl Image {
     }
 }
 
-/// The changes in the formats of the cluster's version. Refused if it has no format for one.
-pub(super) fn written(image: &Image, changes: Vec<Change>) -> Result<Vec<Change>, Refusal> {
-    let checked = |change: Change| {
-        let change = change.in_version(image.version());
-        image.require_version(change.version()).map(|()| change)
-    };
-    changes.into_iter().map(checked).collect()
+/// Refuses changes for which the cluster's version has no format.
+pub(super) fn check_formats(image: &Image, changes: &[Change]) -> Result<(), Refusal> {
+    let mut versions = changes.iter().map(Change::version);
+    versions.try_for_each(|version| image.require_version(version))
 }
 
 /// Raises the cluster's version, if every node knew the new one at its latest start.

@@ -11,7 +11,7 @@ use streambus_settings::NodeSettings;
 use streambus_settings::groups::GroupSettings;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::tiering;
-use streambus_settings::topics::{DECOMPRESSED_BYTES_ANY, TopicSettings};
+use streambus_settings::topics::TopicSettings;
 
 use super::apply::{Limits, apply};
 use super::command::{Command, Refusal};
@@ -211,10 +211,6 @@ impl NodeView {
         let mut settings = defaults.resolve(&self.layers(), own);
         // A default that changes later must not turn on compaction for a tiered topic.
         settings.cleanup_policy.compact &= !tiering::is_on(own, tiering::ENABLE);
-        // Leaders of both releases must take the same records.
-        if self.image.version() < crate::FIFTH_VERSION {
-            settings.max_decompressed_message_bytes = DECOMPRESSED_BYTES_ANY;
-        }
         settings
     }
 }

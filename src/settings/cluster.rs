@@ -84,7 +84,7 @@ pub(crate) const STATES: &[Setting] = &[
         effect: Tested("new_replicas_avoid_bad_and_cordoned_disks"),
         ..state(
             &[CORDONED],
-            "The data directories of this node that get no new replicas, or * for all. It needs several directories, and cluster version 4.",
+            "The data directories of this node that get no new replicas, or * for all. It needs several directories.",
         )
     },
 ];
@@ -177,15 +177,15 @@ section! {
         catch_up_bytes_per_second: i64 = i64::MAX, AtLeast(0), Cluster(&["leader.replication.throttled.rate"]),
             Tested("a_throttle_slows_a_reassignment_and_no_producer");
         /// Whether partitions move by themselves after a node has joined, until all nodes and cores
-        /// have equally many. If unset: yes, unless the cluster began with cluster version 1.
+        /// have equally many. If unset: yes, unless the cluster began with release 0.1.
         auto_rebalance: Option<bool> = None, Any, Cluster(&["cluster.auto.rebalance.enable"]),
             Tested("only_new_clusters_rebalance_unless_a_setting_says_otherwise");
         /// The pause between two automatic rebalances that no join has caused. They follow bytes
-        /// and traffic as those change. 0 is off. It needs cluster version 4.
+        /// and traffic as those change. 0 is off.
         rebalance_interval_ms: i64 = 0, AtLeast(0), Cluster(&["cluster.rebalance.interval.ms"]),
             Tested("a_disk_that_fills_gives_replicas_away_at_an_interval");
         /// How long a node or a disk may be dead before its replicas and its vote move elsewhere.
-        /// 0 is off. It needs cluster version 4.
+        /// 0 is off.
         heal_after_ms: i64 = 0, AtLeast(0), Cluster(&["cluster.heal.after.ms"]),
             Tested("a_dead_node_is_replaced_if_asked");
         /// How many bytes a second a node receives for the replicas that the controller adds.

@@ -16,7 +16,7 @@ pub(crate) const SETTINGS: &[Setting] = &[Setting {
     preset: Preset::Text("off"),
     scope: Scope::Topic(APPEND_CONDITIONS, &[]),
     effect: Effect::Tested("the_setting_decides_which_records_are_checked"),
-    description: "Whether a record with the header streambus-at or streambus-next is written only at that offset. With required, each record needs one of them. It needs cluster version 5.",
+    description: "Whether a record with the header streambus-at or streambus-next is written only at that offset. With required, each record needs one of them.",
 }];
 
 /// The mode of a topic with these settings of its own.

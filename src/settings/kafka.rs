@@ -284,11 +284,6 @@ pub(crate) const ABSENT: &[Setting] = &[
     absent(&["transaction.state.log.load.buffer.size"], Kind::Int, Preset::Text("5242880"), COORDINATORS),
     absent(&["transaction.state.log.segment.bytes"], Kind::Int, Preset::Text("104857600"), COORDINATORS),
     absent(&["transaction.two.phase.commit.enable"], Kind::Boolean, Preset::Text("false"), COORDINATORS),
-];
-
-/// More such settings, which nodes before cluster version 4 do not know.
-#[rustfmt::skip]
-pub(crate) const FROM_FOURTH_VERSION: &[Setting] = &[
     kept(Scope::Group("streams.rack.aware.assignment.tags", &["group.streams.rack.aware.assignment.tags"]), Kind::List, Bound::Any, "", STREAMS),
     kept(Scope::Group("streams.assignor.name", &[]), Kind::String, Bound::Any, "sticky", STREAMS),
     absent(&["group.streams.assignors"], Kind::List, Preset::Text("sticky"), STREAMS),

@@ -91,7 +91,7 @@ section! {
         dir: String = "./streambus-data".to_owned(), TextBytes(PATH_BYTES_MAX), File,
             Tested("second_broker_on_one_directory_is_refused_with_the_first_ones_process");
         /// The directories for lanes, one on each disk. The first also holds the metadata, unless
-        /// data.dir is set. A second directory needs cluster version 3.
+        /// data.dir is set.
         dirs: TextList = TextList(Vec::new()), Any, File,
             Tested("disks_are_added_missed_and_replaced");
         /// Whether the data directories must exist. The node then creates none, so that it does not

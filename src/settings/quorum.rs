@@ -21,7 +21,7 @@ const TOPIC: Setting = Setting {
     preset: Preset::Text("all"),
     scope: Scope::Topic(COMMIT_QUORUM, &[]),
     effect: Effect::Tested("a_slow_follower_delays_no_commit_of_a_majority"),
-    description: "Which replicas sync a record before acks=all is answered: all in-sync replicas, or a majority of all replicas and at least min.insync.replicas. It needs three replicas, and cluster version 4.",
+    description: "Which replicas sync a record before acks=all is answered: all in-sync replicas, or a majority of all replicas and at least min.insync.replicas. It needs three replicas.",
 };
 
 pub(crate) const SETTINGS: &[Setting] = &[
@@ -29,7 +29,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
     Setting {
         scope: Scope::Cluster(&[INTERNAL_COMMIT_QUORUM]),
         effect: Effect::Tested("groups_commit_on_a_majority_if_the_cluster_says_so"),
-        description: "The commit.quorum of offsets, transactions and share state. It holds for the whole cluster, and needs cluster version 4.",
+        description: "The commit.quorum of offsets, transactions and share state. It holds for the whole cluster.",
         ..TOPIC
     },
 ];

@@ -63,11 +63,6 @@ const fn of_group(
     }
 }
 
-/// Whether this setting is about dead letters or delays. It needs cluster version 3.
-pub fn is_extension(name: &str) -> bool {
-    name.starts_with("errors.deadletterqueue.") || [DELAY, DELAY_MAX].contains(&name)
-}
-
 /// Whether a topic with these settings of its own takes dead letters.
 pub fn takes_dead_letters(own: &ConfigMap) -> bool {
     own.get(TAKES_DEAD_LETTERS)

@@ -49,7 +49,6 @@ section! {
         commit_bytes_max: usize = 4 << 20, Between(128 << 10, 256 << 20), File,
             Tested("a_commit_takes_no_more_than_is_set");
         /// Whether log files with bulk work become tables, so that their records are written once.
-        /// It needs cluster version 3.
         write_once: bool = true, Any, File,
             Tested("bulk_work_is_written_once");
         /// The mean size of commits from which work counts as bulk work.

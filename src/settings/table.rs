@@ -17,7 +17,7 @@ use crate::registry::RegistryConfig;
 use crate::security::{self, AuditConfig, SecurityConfig};
 use crate::storage::StorageConfig;
 use crate::tiering::{self, TieringConfig};
-use crate::topics::{DECOMPRESSED_BYTES_MAX, TopicSettings, TopicsConfig};
+use crate::topics::{TopicSettings, TopicsConfig};
 use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
@@ -62,7 +62,6 @@ const TABLES: &[&[Setting]] = &[
     shares::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
-    kafka::FROM_FOURTH_VERSION,
 ];
 
 /// Every setting.
@@ -136,14 +135,6 @@ pub fn brokers(is_set: impl Fn(&str) -> bool) -> impl Iterator<Item = &'static S
     listed.map(|(_, setting)| *setting)
 }
 
-/// Whether this is one of Kafka's settings that needs cluster version 4.
-pub fn needs_fourth_version(name: &str) -> bool {
-    let mut rows = kafka::FROM_FOURTH_VERSION.iter();
-    rows.any(|row| [row.own_name(), row.broker_name()].contains(&Some(name)))
-        || tiering::is_copy_lag(name)
-        || name == DECOMPRESSED_BYTES_MAX
-}
-
 /// Finds a setting of a topic, a group or a broker. A name never means two different settings.
 fn by_any_name(name: &str) -> Option<&'static Setting> {
     topic(name).or_else(|| group(name)).or_else(|| broker(name))
@@ -155,13 +146,6 @@ pub fn why_without_effect(name: &str) -> Option<&'static str> {
         Effect::Absent(reason) => Some(reason),
         Effect::Tested(_) => None,
     }
-}
-
-/// Whether cluster version 4 stores this setting, and only version 5 obeys it.
-pub fn counts_from_fifth_version(name: &str) -> bool {
-    let is_of_streams = name.starts_with("streams.") || name.starts_with("group.streams.");
-    (is_of_streams || tiering::is_copy_lag(name) || name == DECOMPRESSED_BYTES_MAX)
-        && by_any_name(name).is_some_and(|it| matches!(it.effect, Effect::Tested(_)))
 }
 
 /// Kafka's topic settings, by name.

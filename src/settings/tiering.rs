@@ -108,7 +108,7 @@ pub(crate) const SETTINGS: &[Setting] = &[
         bound: OneOf(&["none", "store", "disks"]),
         preset: Preset::Text("none"),
         ..switch(Scope::Topic(CONFLICT_WINNER, &[]), "after_a_conflict_both_histories_stay_until_one_is_chosen",
-            "Which records stay if the store and the disks have different ones at the same offsets, as after a restore. With none, both stay and uploads stop. It needs cluster version 5.")
+            "Which records stay if the store and the disks have different ones at the same offsets, as after a restore. With none, both stay and uploads stop.")
     },
 ];
 
@@ -134,12 +134,6 @@ impl TopicSettings {
             u64::try_from(effective(self.local_retention_bytes, self.retention_bytes)).ok(),
         )
     }
-}
-
-/// Whether this is a setting of a topic or a broker that delays uploads.
-pub fn is_copy_lag(name: &str) -> bool {
-    let own = name.strip_prefix("log.").unwrap_or(name);
-    matches!(own, "remote.copy.lag.ms" | "remote.copy.lag.bytes")
 }
 
 /// Checks the lag of a tiered topic's uploads against its local retention.

@@ -137,12 +137,12 @@ section! {
             Topic("local.retention.bytes", &["log.local.retention.bytes"]),
             Tested("the_disks_keep_the_local_retention");
         /// The largest record in a compressed batch, after its decompression. With a lower value
-        /// than the default, each such batch is decompressed. From cluster version 5 on.
+        /// than the default, each such batch is decompressed.
         max_decompressed_message_bytes: usize = DECOMPRESSED_BYTES_ANY, Between(1, 2_147_483_639),
             Topic(DECOMPRESSED_BYTES_MAX, &[DECOMPRESSED_BYTES_MAX]),
             Tested("a_compressed_record_above_the_topics_limit_is_refused");
         /// How old records are before they are uploaded, unless remote.copy.lag.bytes lets them
-        /// go; 0 for no lag of either kind, -1 for the local retention. From cluster version 5 on.
+        /// go; 0 for no lag of either kind, -1 for the local retention.
         remote_copy_lag_ms: i64 = 0, AtLeast(-1),
             Topic("remote.copy.lag.ms", &["log.remote.copy.lag.ms"]),
             Tested("a_lag_delays_uploads_by_time_or_by_size");

@@ -17,33 +17,46 @@ use streambus_client::blocking::ConfigResource;
 use streambus_client::consumer::Isolation;
 use streambus_client::producer::ProducerConfig;
 use streambus_harness::ports::take_turn;
+use streambus_harness::process::command_of;
 use streambus_harness::site::together;
 use streambus_metadata::Versions;
 use streambus_proto::messages::describe_configs_request::{
     DescribeConfigsRequest, DescribeConfigsResource,
 };
 
-use crate::cli::{client, good};
+use crate::cli::{client, good, run};
 use crate::groups::assert_row;
 use crate::process::{Broker, eventually};
 use crate::upgrade::{await_health, values};
 use crate::wire::Wire;
+use crate::{PROGRAM, migration};
 
 /// The metadata names these, so the test can't choose free ones.
 const ADDRESSES: [&str; 3] = ["127.31.0.1:19531", "127.31.0.2:19531", "127.31.0.3:19531"];
 /// Two runs of this test on one machine take turns by this address.
 const TURN: &str = "127.31.0.4:19531";
 
+fn node_command(home: &Path, node: usize) -> Command {
+    let settings = [
+        ("STREAMBUS_NODE__CORES", "1"),
+        ("STREAMBUS_CLUSTER__ADDRESS", ADDRESSES[node]),
+        ("STREAMBUS_CLUSTER__RESTART_WAIT_MS", "500"),
+        ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304"),
+    ];
+    command_of(
+        Some(PROGRAM.into()),
+        &home.join(node.to_string()),
+        &settings,
+    )
+}
+
+fn start(home: &Path, node: usize) -> Broker {
+    let logs = tempfile::tempdir().unwrap();
+    Broker::run_logged(node_command(home, node), &logs.path().join("log"))
+}
+
 fn start_all(home: &Path) -> [Broker; 3] {
-    let start = |node: usize| {
-        let settings = [
-            ("STREAMBUS_NODE__CORES", "1"),
-            ("STREAMBUS_CLUSTER__ADDRESS", ADDRESSES[node]),
-            ("STREAMBUS_STORAGE__WAL_FILE_BYTES", "4194304"),
-        ];
-        Broker::start(&home.join(node.to_string()), &settings)
-    };
-    let nodes = together(start);
+    let nodes = together(|node| start(home, node));
     await_health(nodes[0].node);
     nodes
 }
@@ -102,21 +115,22 @@ fn check(broker: &Broker, version: u8) {
             .out
             .contains("gone")
     );
-    let status = good(broker.core, &["cluster", "upgrade", "status"], b"").out;
+    let status = run(broker.core, &["cluster", "upgrade", "status"], b"").out;
     assert_row(
         &status,
         &[
             "0",
             &version.to_string(),
-            "1",
+            &Versions::OWN.oldest.to_string(),
             &Versions::OWN.newest.to_string(),
         ],
     );
 }
 
 #[test]
-fn a_cluster_of_the_first_release_opens_and_is_upgraded() {
-    // Proves that everything is there, before the upgrade is finalized and after a crash behind it.
+fn a_cluster_of_the_first_release_is_migrated_by_a_majority_and_upgraded() {
+    // Proves that everything is there: on two nodes after an interrupted migration, and on all
+    // nodes after `finalize` and a crash.
     let _turn = take_turn(TURN);
     let home = tempfile::tempdir().unwrap();
     let packed = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/cluster/kept");
@@ -124,13 +138,18 @@ fn a_cluster_of_the_first_release_opens_and_is_upgraded() {
     tar.arg("-xzf").arg(packed.join("cluster-0.1.0.tar.gz"));
     assert!(tar.current_dir(home.path()).status().unwrap().success());
 
-    let nodes = start_all(home.path());
+    let data = |node: usize| home.path().join(node.to_string());
+    migration::interrupt(1, |node| node_command(home.path(), node), data);
+    let nodes = together(|node| (node < 2).then(|| start(home.path(), node)));
+    let mut nodes: Vec<Broker> = nodes.into_iter().flatten().collect();
     // A new producer aborts the transaction, unless its timeout has done so.
     let mut fencing = client(nodes[0].core);
     let timeout = Duration::from_mins(1);
     let producer = fencing.transactional_producer("open", timeout, ProducerConfig::default());
     drop(producer.unwrap());
-    check(&nodes[0], 1);
+    check(&nodes[0], 5);
+    nodes.push(start(home.path(), 2));
+    await_health(nodes[0].node);
     good(nodes[0].core, &["cluster", "upgrade", "finalize"], b"");
     nodes.into_iter().for_each(Broker::kill);
     check(&start_all(home.path())[0], Versions::OWN.newest);

@@ -8,17 +8,20 @@ use std::process::{Command, Stdio};
 
 use streambus_harness::bed::Bed;
 use streambus_harness::ports::take_turn;
+use streambus_harness::site::together;
 
-use crate::PROGRAM;
 use crate::bed::player::play;
 use crate::bed::row::source;
 use crate::cli::good;
-use crate::process::Broker;
+use crate::process::{Broker, eventually};
+use crate::{PROGRAM, migration};
 
 /// The link sends its stored password only to this address.
 const SOURCE: &str = "listeners.node.host=127.31.1.1 listeners.node.port=19540 \
     listeners.node.sasl=SCRAM-SHA-256 node.cores=1";
 const DISKS: &str = "data.dirs=@data-3,@disk-3";
+const TIERS: &str =
+    "tiering.url=file://@tiers tiering.key_file=@files.key tiering.upload_age_ms=100";
 /// These tests, also of two runs on one machine, take turns by this address.
 const TURN: &str = "127.31.1.2:19540";
 
@@ -46,11 +49,35 @@ fn conditions_subscriptions_and_services_of_release_0_5_go_on() {
     go_on_with_tiers("0.5.0");
 }
 
+#[test]
+#[ignore = "slow"]
+fn two_nodes_of_each_old_release_migrate_through_kills_and_the_third_follows() {
+    // The links of these archives call the source's address.
+    let _turn = take_turn(TURN);
+    for (version, release, settings) in [(2, "0.2.0", ""), (3, "0.3.0", ""), (4, "0.4.0", TIERS)] {
+        let bed = unpack(release, &format!("{settings} cluster.restart_wait_ms=500"));
+        let command = |node| bed.node_command(None, node, "");
+        migration::interrupt(version, command, |node| bed.site().data(node));
+        together(|node| (node < 2).then(|| bed.start_node(node)));
+        let admin = bed.admin();
+        assert_eq!(admin.http().get("/cluster/upgrade")["version"], 5);
+        eventually("two nodes have all records", || {
+            admin.run("topic consume sales").out.matches("lamp").count() == 2
+        });
+        admin.feed("topic produce avro", "written without node 2");
+        let early = admin.run("cluster upgrade finalize").errors;
+        let refusal = format!("node 2 knows versions 1 to {version}");
+        assert!(early.contains(&refusal), "{release}: {early}");
+        bed.start_node(2);
+        bed.await_health();
+        admin.good("cluster upgrade finalize");
+    }
+}
+
 fn go_on_with_tiers(release: &str) {
-    let bed = "tiering.url=file://@tiers tiering.key_file=@files.key tiering.upload_age_ms=100";
     let source = format!("{DISKS} tiering.url=file://@plain-tiers");
     let rows = [release, "since-0.4.0", "since-0.3.0", "0.4.0-finalized"];
-    go_on(&rows, [bed, &source], |far| {
+    go_on(&rows, [TIERS, &source], |far| {
         check_disks(far);
         let read = good(far.core, &["topic", "consume", "history"], b"");
         assert_eq!(read.out, "first\nsecond\nthird of \n");
@@ -66,19 +93,24 @@ fn check_disks(far: &Broker) {
     }
 }
 
-/// Starts the nodes in an archive, and plays files of rows. The first has the archive's name.
-fn go_on(rows: &[&str], [settings, source_settings]: [&str; 2], check_source: fn(&Broker)) {
-    let _turn = take_turn(TURN);
-    let release = rows[0];
+/// The nodes of a release's archive, stopped.
+fn unpack(release: &str, settings: &str) -> Bed {
     let bed = Bed::stopped(PROGRAM, settings);
-    let kept = source("tests/cluster/kept");
     let mut tar = Command::new("tar");
     tar.arg("-xf-").current_dir(bed.site().path(""));
     let mut tar = tar.stdin(Stdio::piped()).spawn().unwrap();
-    let packed = File::open(kept.join(format!("services-{release}.tar.zst"))).unwrap();
+    let packed = source(&format!("tests/cluster/kept/services-{release}.tar.zst"));
+    let packed = File::open(packed).unwrap();
     zstd::stream::copy_decode(packed, tar.stdin.take().unwrap()).unwrap();
     assert!(tar.wait().unwrap().success());
+    bed
+}
 
+/// Starts the nodes in an archive, and plays files of rows. The first has the archive's name.
+fn go_on(rows: &[&str], [settings, source_settings]: [&str; 2], check_source: fn(&Broker)) {
+    let _turn = take_turn(TURN);
+    let bed = unpack(rows[0], settings);
+    let kept = source("tests/cluster/kept");
     let far = bed.site().start(3, &format!("{SOURCE} {source_settings}"));
     check_source(&far);
     good(far.core, &["topic", "produce", "far"], b"copied after");

@@ -39,6 +39,7 @@ mod manual;
 mod members;
 mod memory;
 mod metrics;
+mod migration;
 mod mirror;
 mod monitoring;
 mod nodes;

@@ -299,7 +299,7 @@ fn an_operator_chooses_the_voters() {
     says("cluster remove-voter 2", "is an observer");
     says("cluster add-voter 2", "start it first");
     let status = run("cluster upgrade status").out;
-    assert_row(&status, &["0", "6", "1", "6"]);
+    assert_row(&status, &["0", "6", "5", "6"]);
     assert_row(&status, &["2", "-", "-", "-"]);
 }
 

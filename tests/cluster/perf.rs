@@ -312,20 +312,7 @@ fn spawn(words: &str) -> Running {
 
 #[test]
 fn an_agent_of_the_last_release_works() {
-    run_with_released_agent("STREAMBUS_RELEASED_BINARY", false);
-}
-
-#[test]
-fn an_agent_of_the_third_release_works() {
-    run_with_released_agent("STREAMBUS_THIRD_RELEASED_BINARY", false);
-}
-
-#[test]
-fn an_agent_of_the_second_release_works_and_the_report_says_what_it_lacks() {
-    run_with_released_agent("STREAMBUS_SECOND_RELEASED_BINARY", true);
-}
-
-fn run_with_released_agent(variable: &str, is_outdated: bool) {
+    let variable = "STREAMBUS_RELEASED_BINARY";
     let Some(released) = std::env::var_os(variable) else {
         return skip(&format!("{variable} is not set"));
     };
@@ -341,8 +328,7 @@ fn run_with_released_agent(variable: &str, is_outdated: bool) {
     let words = format!("run end-to-end --rate 100 --no-probe -b {bootstrap} --agent {address}");
     let report = perf(home.path(), &format!("{words} --duration 500ms"));
     assert!(positive(&report["runs"][0]["verified_records"]), "{report}");
-    let warns = report.to_string().contains("upgrade it");
-    assert_eq!(warns, is_outdated, "{report}");
+    assert!(!report.to_string().contains("upgrade it"), "{report}");
 }
 
 #[test]

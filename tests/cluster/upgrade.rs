@@ -1,13 +1,10 @@
-//! Rolling upgrades from released binaries, which `.ci/released` builds, to this build.
+//! The rolling upgrade from the last release, whose binary `.ci/released` builds, to this build.
 
-mod first_release;
-mod unfinalized;
 mod with_services;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::path::Path;
-use std::process::Command;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::SeqCst};
 use std::thread;
 use std::time::Duration;
@@ -20,10 +17,9 @@ use streambus_harness::skips::skip;
 use streambus_metadata::Versions;
 use streambus_proto::ids::Offset;
 
-use self::first_release::OpenCluster;
 use self::with_services::BedWithServices;
 use crate::PROGRAM;
-use crate::cli::{CommandOutput, run};
+use crate::cli::run;
 use crate::process::{eventually, reported};
 
 const PARTITIONS: i32 = 3;
@@ -60,16 +56,6 @@ pub(crate) fn await_health(broker: SocketAddr) {
     eventually("the cluster is healthy", || {
         run(broker, &["cluster", "health"], b"").code == Some(0)
     });
-}
-
-/// Three nodes that a release has founded.
-trait Upgraded {
-    fn node_command(&self, node: usize, program: &Path) -> Command;
-    /// Returns once the cluster is healthy, and all its services work.
-    fn start(&mut self, node: usize, program: &Path);
-    fn stop(&mut self, node: usize);
-    fn client(&self) -> Client;
-    fn run(&self, line: &str) -> CommandOutput;
 }
 
 /// A producer, and a member of a group that reads its records. Each record is its own offset.
@@ -142,9 +128,9 @@ fn sum(offsets: &BTreeMap<TopicPartition, Offset>) -> usize {
 }
 
 /// Upgrades, goes back, upgrades again and finalizes, while a transaction is open.
-fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &Load) {
+fn upgrade(nodes: &mut BedWithServices, released: &Path, load: &Load) {
     let own = Path::new(PROGRAM);
-    let restart = |nodes: &mut U, node: usize, program: &Path| {
+    let restart = |nodes: &mut BedWithServices, node: usize, program: &Path| {
         nodes.stop(node);
         nodes.start(node, program);
         load.await_progress();
@@ -159,7 +145,9 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
     let producer = client.transactional_producer("payer", LONG, config);
     let mut producer = producer.unwrap();
     producer.begin().unwrap();
-    let read = |nodes: &U, isolation| values(&mut nodes.client(), ("payments", 0), isolation);
+    let read = |nodes: &BedWithServices, isolation| {
+        values(&mut nodes.client(), ("payments", 0), isolation)
+    };
     let mut paid = Vec::new();
     // The producer sends a record when it gets a later one.
     eventually("the transaction has a stored record", || {
@@ -170,16 +158,11 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
         !read(nodes, Isolation::ReadUncommitted).is_empty()
     });
     load.await_progress();
-    let finalize = |nodes: &U| nodes.run("cluster upgrade finalize").errors;
+    let finalize = |nodes: &BedWithServices| nodes.run("cluster upgrade finalize").errors;
     restart(nodes, 0, own);
     restart(nodes, 1, own);
     let early = finalize(nodes);
-    let answer = if known.has(Versions::OWN.newest) {
-        format!("the cluster has version {}", known.newest)
-    } else {
-        format!("node 2 knows {known}")
-    };
-    assert!(early.contains(&answer), "{early}");
+    assert!(early.contains("node 2 knows versions 1 to 5"), "{early}");
     restart(nodes, 2, own);
     for program in [released, own] {
         (0..3).for_each(|node| restart(nodes, node, program));
@@ -203,46 +186,12 @@ fn upgrade<U: Upgraded>(nodes: &mut U, released: &Path, known: Versions, load: &
 
 #[test]
 fn the_last_release_is_upgraded_under_load_with_its_services() {
-    prove("STREAMBUS_RELEASED_BINARY", 5, BedWithServices::found);
-}
-
-#[test]
-fn the_fourth_release_is_upgraded_under_load_with_its_services() {
-    prove(
-        "STREAMBUS_FOURTH_RELEASED_BINARY",
-        4,
-        BedWithServices::found,
-    );
-}
-
-#[test]
-fn the_third_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
-    prove("STREAMBUS_THIRD_RELEASED_BINARY", 3, BedWithServices::found);
-}
-
-#[test]
-fn the_second_release_is_upgraded_under_load_with_its_services_and_refuses_afterwards() {
-    prove(
-        "STREAMBUS_SECOND_RELEASED_BINARY",
-        2,
-        BedWithServices::found,
-    );
-}
-
-#[test]
-fn the_first_release_is_upgraded_under_load_and_refuses_afterwards() {
-    prove("STREAMBUS_FIRST_RELEASED_BINARY", 1, OpenCluster::found);
-}
-
-/// Upgrades the cluster that `found` makes with the binary that a variable names. That release
-/// knows the cluster versions up to `newest`.
-fn prove<U: Upgraded>(variable: &str, newest: u8, found: fn(&Path) -> U) {
+    let variable = "STREAMBUS_RELEASED_BINARY";
     let Some(released) = std::env::var_os(variable) else {
         return skip(&format!("{variable} does not name the release's binary"));
     };
     let released = &std::fs::canonicalize(released).expect(variable);
-    let known = Versions { oldest: 1, newest };
-    let nodes = &mut found(released);
+    let nodes = &mut BedWithServices::found(released);
     for topic in ["load", "payments"] {
         let line = format!("topic create {topic} -p 3 -r 3 --config min.insync.replicas=2");
         let created = nodes.run(&line);
@@ -255,7 +204,7 @@ fn prove<U: Upgraded>(variable: &str, newest: u8, found: fn(&Path) -> U) {
         let reading = nodes.client();
         let writer = scope.spawn(|| load.write(writing));
         let reader = scope.spawn(|| load.read(reading));
-        upgrade(nodes, released, known, load);
+        upgrade(nodes, released, load);
         load.stops_writing.store(true, SeqCst);
         writer.join().unwrap();
         let written = load.written.load(SeqCst);
@@ -274,10 +223,6 @@ fn prove<U: Upgraded>(variable: &str, newest: u8, found: fn(&Path) -> U) {
     }
 
     nodes.stop(2);
-    if known.has(Versions::OWN.newest) {
-        // Without a new cluster version, the way back stays open.
-        return nodes.start(2, released);
-    }
     let (ended, said) = reported(&mut nodes.node_command(2, released));
     assert_eq!(ended.status.code(), Some(1), "{said}");
     let remedies = ["start a later release", "start the version that wrote it"];

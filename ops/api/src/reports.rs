@@ -43,9 +43,7 @@ const PATIENCE: Duration = Duration::from_secs(4);
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Question {
-    /// Its cores, and its totals over this time.
-    Load { last_ms: u64 },
-    /// The same with marks on partial lags. It needs cluster version 3.
+    /// Its cores, and its totals over this time, with marks on partial lags.
     MarkedLoad { last_ms: u64 },
     /// The rates and lags of its topics.
     Topics,
@@ -133,7 +131,6 @@ fn keep_answering(sources: &ReportSources, asked: &Receiver<Asked>) {
             continue;
         };
         let answer = match question {
-            Question::Load { last_ms } => json!(history.load(now_ms(), last_ms).unmarked()),
             Question::MarkedLoad { last_ms } => json!(history.load(now_ms(), last_ms)),
             Question::Topics => json!(history.topics()),
             Question::Lag { group } => json!(history.lag(now_ms(), &group)),
@@ -260,7 +257,6 @@ mod tests {
         let golden = r#"{"events":[[{"file":"7-1","end":9},{}]],"rest":null}"#;
         assert_eq!(serde_json::to_string(&found).unwrap(), golden);
         for (question, golden) in [
-            (Question::Load { last_ms: 1 }, r#"{"load":{"last_ms":1}}"#),
             (
                 Question::MarkedLoad { last_ms: 1 },
                 r#"{"marked_load":{"last_ms":1}}"#,

@@ -45,16 +45,11 @@ const DELETED: [ErrorCode; 2] = [
 ];
 
 /// A cluster at the start of a backup.
-#[expect(clippy::struct_excessive_bools, reason = "independent facts")]
 pub(super) struct Survey {
     pub(super) cluster_id: String,
     /// Its partitions are still empty.
     pub(super) contents: Contents,
     pub(super) queries: Vec<ExportedQuery>,
-    /// Whether the cluster can still go back to a release that reads only format 1.
-    pub(super) needs_first_format: bool,
-    /// Whether the cluster can still go back to a release that does not read format 3.
-    forgets_epochs: bool,
     /// Whether the cluster is Kafka, or too old to take a cut.
     pub(super) lacks_cuts: bool,
     /// Whether a coordinator was away.
@@ -80,8 +75,6 @@ impl Survey {
             cluster_id: view.cluster_id.unwrap_or_default(),
             contents: Contents::default(),
             queries: Vec::new(),
-            needs_first_format: version.is_some_and(|version| version < 3),
-            forgets_epochs: version.is_some_and(|version| version < 4),
             lacks_cuts: version < Some(6),
             lacks_groups: false,
             allows_partial: request.allow_partial,
@@ -113,7 +106,7 @@ impl Survey {
         }
         survey.seal_groups();
         survey.omissions.drain(..).for_each(|one| notes.omit(one));
-        if pattern.is_some() && version < Some(3) && !has_topic(client, InternalTopic::OFFSETS)? {
+        if pattern.is_some() && version.is_none() && !has_topic(client, InternalTopic::OFFSETS)? {
             notes.warn(Warning::UnprovedGroups);
         }
         survey.drop_users_of_deleted_tenants(connector)?;
@@ -130,9 +123,6 @@ impl Survey {
 
     /// Ends a reading of the groups.
     fn seal_groups(&mut self) {
-        if self.forgets_epochs {
-            self.contents.forget_leader_epochs();
-        }
         self.contents.offsets_ms = Some(now_ms());
         self.lacks_groups = self
             .omissions
@@ -218,7 +208,7 @@ impl Survey {
         request: &CreateRequest,
         notes: &mut Notes<'_>,
     ) -> Result<(), BackupError> {
-        if request.no_queries || self.needs_first_format {
+        if request.no_queries {
             notes.omit(Omission::Queries);
             return Ok(());
         }
@@ -277,7 +267,7 @@ impl Survey {
             *topic = client.wait_for_topic(&topic.name)?;
         }
         self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
-        self.contents.topics = saved_topics(client, &topics, self.needs_first_format)?;
+        self.contents.topics = saved_topics(client, &topics)?;
         let names = topics.iter().map(|topic| topic.name.to_string()).collect();
         self.contents.groups = self.saved_groups(client, None, &names, pattern.is_none())?;
         Ok(())
@@ -348,7 +338,7 @@ impl Survey {
         };
         let mut saved: BTreeMap<String, SavedGroup> = BTreeMap::new();
         for group in listed {
-            let found = if is_share_group(&group.kind) && !self.needs_first_format {
+            let found = if is_share_group(&group.kind) {
                 share_groups::save(client, tenant, &group.id, names)
             } else if has_only_offsets(&group.kind) {
                 groups::offsets(client, tenant, &group.id, names).map(|offsets| SavedGroup {
@@ -450,11 +440,7 @@ fn id_of(topic: &Topic, cluster: Option<&str>) -> TopicId {
     TopicId(bits.to_be_bytes())
 }
 
-fn saved_topics(
-    client: &mut Client,
-    topics: &[Topic],
-    is_first_format: bool,
-) -> Result<Vec<SavedTopic>, ClientError> {
+fn saved_topics(client: &mut Client, topics: &[Topic]) -> Result<Vec<SavedTopic>, ClientError> {
     let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
     let described = settings::describe(client, ConfigOwner::Topic, &names)?;
     let wanted = client.wanted_replicas(&names)?;
@@ -462,13 +448,8 @@ fn saved_topics(
         let described = &described[&*topic.name];
         let present = topic.replication_factor();
         let factor = wanted.get(&*topic.name).copied().or(present).unwrap_or(1);
-        let mut settings = settings::own(described);
-        let mut inherited = settings::inherited(described);
-        if is_first_format {
-            // It has no field for them, so those that were chosen become the topic's own.
-            inherited.retain(|name, _| !settings::is_built_in(described, name));
-            settings.append(&mut inherited);
-        }
+        let settings = settings::own(described);
+        let inherited = settings::inherited(described);
         SavedTopic {
             name: topic.name.to_string(),
             id: id_of(topic, client.router().cluster_id()).to_string(),

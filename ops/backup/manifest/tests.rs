@@ -198,8 +198,6 @@ fn format_3_has_golden_bytes() {
     manifest.contents.groups[0].offsets[0].leader_epoch = Some(2);
     assert_eq!(manifest.encode().unwrap(), golden);
     assert_eq!(Manifest::decode(golden).as_ref(), Ok(&manifest));
-    manifest.contents.forget_leader_epochs();
-    assert_eq!(manifest.encode().unwrap(), older);
 }
 
 #[test]

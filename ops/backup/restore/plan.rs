@@ -228,7 +228,7 @@ impl Restore<'_> {
                 self.plan_schemas((client, &present), (repository, manifest), &targets);
             targets.extend(registries?);
         }
-        if targets.iter().any(|it| holds_schemas(&it.name)) && client.cluster_version()? < Some(3) {
+        if targets.iter().any(|it| holds_schemas(&it.name)) && client.cluster_version()?.is_none() {
             notes.warn(Warning::ReusedSchemaIds);
         }
         self.plan_holds(client, manifest, &mut targets)?;

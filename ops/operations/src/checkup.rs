@@ -45,8 +45,6 @@ impl Checkup {
             Ok(problems) => problems,
             // An earlier release has answered.
             Err(ClientError::Unsupported(_)) => Vec::new(),
-            // In that version, a service has no way to other nodes.
-            Err(_) if matches!(briefly(client, Client::cluster_version), Ok(Some(1))) => Vec::new(),
             Err(error) => vec![HealthProblem {
                 code: NO_ANSWER.to_owned(),
                 is_severe: true,

@@ -66,10 +66,6 @@ impl ChosenDisk {
     pub fn find(client: &mut Client, node: i32, directory: &str) -> Result<ChosenDisk> {
         let node = Node::find(client, node)?;
         node.check_runs()?;
-        if client.cluster_version()? < Some(4) {
-            let message = "this needs cluster version 4; upgrade all nodes, and finalize";
-            return Err(ErrorKind::Conflict.because(message.to_owned()));
-        }
         let number = node.number;
         let all = client.node_disks(node.brokers[0].id, false)?;
         let Some(at) = all

@@ -109,7 +109,7 @@ impl Survey {
             nodes.push((node, state == NodeState::Running));
         }
         let mut survey = Survey::of(nodes, &topics, &moving)?;
-        survey.weigh(client)?;
+        survey.weigh(client);
         Ok(survey)
     }
 

@@ -1,15 +1,10 @@
 //! How far a rolling upgrade is, and its end.
 
-use streambus_client::blocking::{Client, ConfigEntry, ConfigOwner, Feature};
+use streambus_client::blocking::{Client, Feature};
 use streambus_client::gathered::{Gap, Gathered, Part};
 use streambus_client::versions::VERSION_FEATURE;
-use streambus_proto::error_code::ErrorCode;
-use streambus_proto::tenant::ALL_TENANTS_CLIENT;
-use streambus_settings::Setting;
-use streambus_settings::table::{self, counts_from_fifth_version};
 
 use crate::nodes::Node;
-use crate::settings::{SettingsOwner, set_by};
 use crate::{ErrorKind, OperationError, Result};
 
 /// The versions of all nodes.
@@ -61,87 +56,6 @@ impl ClusterVersions {
     fn known(&self) -> impl Iterator<Item = Feature> {
         self.nodes.iter().filter_map(|(_, known)| *known)
     }
-}
-
-impl ClusterVersions {
-    /// A sentence for each stored value that only counts after the cluster is finalized. The client
-    /// must ask for all tenants. What cannot be read gets a sentence too.
-    pub fn dormant_settings(&self, client: &mut Client, nodes: &[Node]) -> Vec<String> {
-        let mut found = Vec::new();
-        if self.finalized().is_some_and(|version| version < 5)
-            && let Err(error) = find_dormant(client, nodes, &mut found)
-        {
-            found.push(format!("further settings may begin to count: {error}"));
-        }
-        found
-    }
-}
-
-fn find_dormant(client: &mut Client, nodes: &[Node], found: &mut Vec<String>) -> Result<()> {
-    let shared = SettingsOwner::Cluster.list(client, false)?;
-    let shared = shared.iter().filter(|it| set_by(it) == "cluster");
-    found.extend(sentences(shared, "the cluster"));
-    for node in nodes.iter().filter(|it| it.runs()) {
-        let owner = SettingsOwner::Node(node.number);
-        // A node that has just frozen must not hide the values of topics and groups.
-        let own = owner.list(client, false).unwrap_or_else(|error| {
-            found.push(format!("settings of {owner} may begin to count: {error}"));
-            Vec::new()
-        });
-        let own = own
-            .iter()
-            .filter(|it| ["node", "file"].contains(&set_by(it)));
-        found.extend(sentences(own, &owner.to_string()));
-    }
-    let topics = client.list_topics()?;
-    let names = table::topics().filter_map(Setting::own_name);
-    let names: Vec<&str> = names.filter(|it| counts_from_fifth_version(it)).collect();
-    for (name, set) in crate::settings::of_topics(client, &topics, &names)? {
-        found.extend(sentences(
-            set.own(),
-            &SettingsOwner::Topic(&name).to_string(),
-        ));
-    }
-    found.extend(dormant_in_groups(client, "")?);
-    let tenants = match client.describe_tenants(None) {
-        // Cluster version 1 has no tenants.
-        Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Vec::new(),
-        tenants => tenants?,
-    };
-    for id in tenants.iter().map(|it| &it.id) {
-        let visitor = format!("{ALL_TENANTS_CLIENT}@{id}");
-        let mut visitor = client.sibling(|config| config.client_id = visitor)?;
-        found.extend(dormant_in_groups(
-            &mut visitor,
-            &format!(" of tenant {id}"),
-        )?);
-    }
-    Ok(())
-}
-
-fn dormant_in_groups(client: &mut Client, suffix: &str) -> Result<Vec<String>> {
-    let groups = client.configured(ConfigOwner::Group)?;
-    let groups: Vec<&str> = groups.iter().map(String::as_str).collect();
-    let sets = client
-        .gather_configs(ConfigOwner::Group, &groups, None)?
-        .whole()?;
-    let owner = |id: &str| format!("{}{suffix}", SettingsOwner::Group(id));
-    let all = sets
-        .iter()
-        .flat_map(|(id, set)| sentences(set.own(), &owner(id)));
-    Ok(all.collect())
-}
-
-fn sentences<'a>(entries: impl Iterator<Item = &'a ConfigEntry>, owner: &str) -> Vec<String> {
-    let dormant = entries.filter(|it| counts_from_fifth_version(&it.name));
-    let sentences = dormant.filter_map(|it| {
-        let name = &it.name;
-        let value = it.value.as_ref()?;
-        Some(format!(
-            "{name}={value} of {owner} begins to count with cluster version 5"
-        ))
-    });
-    sentences.collect()
 }
 
 /// Lets the cluster use the newest version, and returns that. Afterwards no node can go back.

@@ -66,7 +66,7 @@ pub fn remedy(error: &ClientError) -> &'static str {
         // No node has seen this login, and the error has its remedy.
         _ if error.lacks_ticket() => "",
         ClientError::Unsupported(api) if matches!(api.api_key, 76..=79 | 90..=92) => {
-            "; share groups need cluster version 3, or Kafka 4.2"
+            "; share groups need Kafka 4.2"
         }
         ClientError::Transport(TransportError::Connect { .. }) => {
             "; is the broker running there? `streambus start` starts one, --bootstrap names another"

@@ -214,6 +214,7 @@ pub async fn find(
                     observers: Vec::new(),
                 });
             }
+            Conclusion::Join(known) if is_migrating(network, &known, &answers) => {}
             Conclusion::Join(known) => return Ok(known),
             Conclusion::SameNodeId(node) => {
                 return Err(StartRefusal(format!(
@@ -251,6 +252,19 @@ pub async fn find(
     unreachable!("the rounds never end")
 }
 
+/// Whether the cluster is too old for this release, and all seeds that answer have this release.
+/// They raise the cluster's version by themselves, so a new node only has to wait.
+fn is_migrating(
+    network: &Network,
+    known: &KnownCluster,
+    answers: &[(String, Option<SeedAnswer>)],
+) -> bool {
+    let own = network.versions();
+    let answering = answers.iter().filter(|(_, answer)| answer.is_some());
+    let seeds: Vec<String> = answering.map(|(seed, _)| seed.clone()).collect();
+    known.version < own.oldest && network.newest_of_all(&seeds) == own.newest
+}
+
 fn weaker_seed(seed: &str, weakness: &str) -> StartRefusal {
     StartRefusal(format!(
         "{seed} of cluster.seeds would open the cluster: unlike on other seeds, {weakness}; give it their release and their security settings, or set security.allow_weaker_node = true there"
@@ -282,10 +296,7 @@ pub(super) async fn ask_for_known_cluster(
     network: &Rc<Network>,
     address: &str,
 ) -> Option<KnownCluster> {
-    match ask_for_cluster(network, address).await {
-        Ok(SeedAnswer::Member(known)) => Some(known),
-        Ok(SeedAnswer::Empty(_)) | Err(_) => None,
-    }
+    ask_member(network, address).await.ok()?
 }
 
 /// The answers of all seeds, in the order of their addresses. Fails if a seed's release is too far
@@ -309,6 +320,20 @@ async fn ask_all_seeds(
     }
     answers.sort_by(|(one, _), (other, _)| one.cmp(other));
     Ok(answers)
+}
+
+/// What a member says about its cluster. `None` if it has no metadata.
+///
+/// # Errors
+/// As for [`Network::connect`].
+pub(super) async fn ask_member(
+    network: &Rc<Network>,
+    address: &str,
+) -> io::Result<Option<KnownCluster>> {
+    Ok(match ask_for_cluster(network, address).await? {
+        SeedAnswer::Member(known) => Some(known),
+        SeedAnswer::Empty(_) => None,
+    })
 }
 
 async fn ask_for_cluster(network: &Rc<Network>, seed: &str) -> io::Result<SeedAnswer> {

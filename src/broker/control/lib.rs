@@ -11,7 +11,9 @@
 
 #![forbid(unsafe_code)]
 
-use streambus_metadata::Limits;
+use std::sync::Arc;
+
+use streambus_metadata::{Limits, NodeFile, NodeId};
 use streambus_settings::Config;
 
 use streambus_broker_config::lane_config;
@@ -33,6 +35,15 @@ pub mod usage;
 pub use controller::{Controller, Publish, Submit, node_stopped};
 pub use quorum::{Leaseholder, QuorumState};
 pub use scrub::MetadataScrub;
+
+/// The settings that accompany each command of a node.
+pub fn node_file(node: NodeId, config: &Config) -> NodeFile {
+    NodeFile {
+        node,
+        settings: Arc::new(config.by_kafkas_names()),
+        limits: limits(config),
+    }
+}
 
 /// The limits on the metadata, from a node's settings.
 pub fn limits(config: &Config) -> Limits {

@@ -179,9 +179,8 @@ impl MetadataLog {
         file_bytes: usize,
     ) -> Result<(), LogError> {
         let mut bytes = Vec::new();
-        Change::VersionFinalized { version }.encode(&mut bytes);
         Change::VotersSet { voters }.encode(&mut bytes);
-        let mut image = Image::default();
+        let mut image = Image::of_version(version);
         let restored = image.restore(MetadataIndex(0), &bytes);
         restored.expect("an empty image accepts voters");
         create(dir, identity, &image, journal_config(file_bytes)).await
@@ -209,17 +208,27 @@ impl MetadataLog {
     }
 
     /// Makes a standalone node the first voter of a cluster. `image` is the content of the log.
+    /// The cluster gets at least `version`.
     ///
     /// # Errors
     /// The node must not start.
-    pub async fn begin_cluster(&mut self, image: &mut Image, own: Member) -> Result<(), LogError> {
+    pub async fn begin_cluster(
+        &mut self,
+        image: &mut Image,
+        own: Member,
+        version: u8,
+    ) -> Result<(), LogError> {
         // A new file has room for both records, and one write makes them durable together.
         self.roll(image).await?;
         let index = image.index().next();
+        let mut changes = vec![Change::VotersSet { voters: vec![own] }];
+        if version > image.version() {
+            changes.push(Change::VersionFinalized { version });
+        }
         let delta = Delta {
             after: image.index(),
             index,
-            changes: vec![Change::VotersSet { voters: vec![own] }],
+            changes,
         };
         let state = HardState {
             term: TERM,
@@ -288,7 +297,7 @@ impl MetadataLog {
         let index = image.index().next();
         registration.broker_epoch = index.0;
         let version = registration.versions.newest;
-        let rebalance = image.rebalance_for(node, &registration, version);
+        let rebalance = image.rebalance_for(node, &registration);
         let mut changes = vec![Change::NodeRegistered { node, registration }];
         if version > image.version() {
             changes.push(Change::VersionFinalized { version });

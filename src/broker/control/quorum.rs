@@ -22,6 +22,7 @@ mod history;
 mod inbox;
 mod message;
 mod metrics;
+mod migration;
 mod pings;
 mod polls;
 mod publisher;
@@ -118,6 +119,8 @@ pub struct Quorum {
     /// be lost, so each is reported after [`SNAPSHOT_WITHIN`].
     snapshots: Vec<SentSnapshot>,
     report: QuorumReport,
+    /// `Some` if Raft runs only to raise the cluster to this version: see [`Quorum::migrate`].
+    migrates_to: Option<u8>,
 }
 
 impl Quorum {
@@ -156,6 +159,7 @@ impl Quorum {
             campaign_at: None,
             campaigns_again: false,
             snapshots: Vec::new(),
+            migrates_to: None,
         };
         quorum.draw_election_timeout();
         quorum

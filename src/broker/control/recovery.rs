@@ -3,6 +3,7 @@
 //! Recovery rewrites the metadata log of one stopped node, which becomes the only voter: see
 //! [`take_over`]. That can lose committed metadata, so [`survey`] first checks that it is needed.
 
+use std::io::ErrorKind;
 use std::path::Path;
 use std::rc::Rc;
 
@@ -13,7 +14,7 @@ use streambus_shards::spawn;
 use streambus_storage::journal::{EntryId, HardState, Room};
 use streambus_telemetry::{BreakerMetrics, Registry};
 
-use super::founding::ask_for_known_cluster;
+use super::founding::ask_member;
 use super::log::{LogError, MetadataLog};
 
 /// Another member, as a stopped node finds it.
@@ -49,6 +50,11 @@ pub enum RecoveryRefusal {
         "node {0} has newer metadata; stop it and recover there, unless that is done; then start this node"
     )]
     NewerNode(u16),
+    /// The node with this id runs, and its release is too far from this one to say more.
+    #[error(
+        "node {0} runs a release that this one can't talk to; stop it, and start it with this release"
+    )]
+    OtherRelease(u16),
 }
 
 /// Asks the other members for the index of their metadata, and checks that this node may take over.
@@ -75,14 +81,18 @@ pub async fn survey(
         let address = member.address.clone();
         (
             member,
-            spawn(async move { ask_for_known_cluster(&network, &address).await }),
+            spawn(async move { ask_member(&network, &address).await }),
         )
     });
     let mut found = Vec::new();
     for (member, asked) in asking.collect::<Vec<_>>() {
-        let known = asked
-            .await
-            .filter(|known| known.cluster_id == own.cluster_id);
+        let known = match asked.await {
+            Err(error) if error.kind() == ErrorKind::Unsupported => {
+                return Err(RecoveryRefusal::OtherRelease(member.node.0));
+            }
+            answer => answer.ok().flatten(),
+        };
+        let known = known.filter(|known| known.cluster_id == own.cluster_id);
         found.push(SurveyedMember {
             member: member.clone(),
             is_voter: image.voters().contains(member),

@@ -429,7 +429,6 @@ impl LeadershipObserver for GroupCoordinator {
                     | Change::TopicDeleted { .. }
                     | Change::PartitionsAdded { .. }
                     | Change::BrokerConfigsSet { .. }
-                    | Change::VersionFinalized { .. }
             ) || GroupConfigs::changed_by(change).is_some()
         };
         let has_moved = self.shard.image(|image| image.racks_have_changed());
@@ -438,7 +437,7 @@ impl LeadershipObserver for GroupCoordinator {
         }
         let changed = self.shard.image(|image| changed_topics(image, delta));
         let concerns_all = delta.changes.iter().any(|change| match change {
-            Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. } => true,
+            Change::BrokerConfigsSet { .. } => true,
             Change::NodeRegistered { .. } | Change::NodeRemoved { .. } => has_moved,
             _ => false,
         });
@@ -486,7 +485,7 @@ impl GroupRules {
     /// Applies the settings in these changes.
     fn learn(&mut self, changes: &[Change]) {
         for change in changes {
-            if let Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. } = change {
+            if let Change::BrokerConfigsSet { .. } = change {
                 // They limit the settings of single groups, so those change too.
                 self.learn_all();
             } else if let Some(group) = GroupConfigs::changed_by(change) {

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use streambus_metadata::{FIFTH_VERSION, FOURTH_VERSION, NodeView};
+use streambus_metadata::NodeView;
 use streambus_rules::groups::assign::Assignor;
 use streambus_rules::groups::{
     GroupSettings, MigrationPolicy, OwnSettings, ShareSettings, StreamsSettings,
@@ -45,8 +45,7 @@ pub(super) fn group_settings(image: &NodeView) -> GroupSettings {
             groups.offsets_retention_check_interval_ms.unsigned_abs(),
         ),
         share: share_settings(image, &defaults),
-        streams: (image.version() >= FIFTH_VERSION).then(|| streams_settings(image, &defaults)),
-        marks_silence: image.version() >= FIFTH_VERSION,
+        streams: streams_settings(image, &defaults),
     }
 }
 
@@ -114,7 +113,6 @@ pub(super) fn transaction_settings(image: &NodeView) -> TransactionSettings {
         max_timeout: millis(transactions.max_timeout_ms),
         id_expiration: millis(transactions.transactional_id_expiration_ms),
         wait_max: millis(transactions.completion_wait_max_ms),
-        adds_early: image.version() >= FOURTH_VERSION,
         ..TransactionSettings::default()
     }
 }
@@ -176,7 +174,7 @@ mod tests {
 
     #[test]
     fn streams_groups_have_their_settings_from_version_5_on() {
-        let mut image = view(&[
+        let image = view(&[
             ("group.streams.session.timeout.ms", "900"),
             ("group.streams.min.session.timeout.ms", "500"),
             ("group.streams.max.session.timeout.ms", "700"),
@@ -191,12 +189,6 @@ mod tests {
             ("group.streams.max.standby.replicas", "4"),
             ("group.streams.max.size", "14"),
         ]);
-        assert_eq!(group_settings(&image).streams, None);
-        image.absorb(&Delta {
-            after: image.index(),
-            index: image.index().next(),
-            changes: vec![Change::VersionFinalized { version: 5 }],
-        });
         let expected = StreamsSettings {
             session_timeout: millis(700),
             heartbeat_interval: millis(8),
@@ -206,7 +198,7 @@ mod tests {
             standbys: 4,
             max_size: 14,
         };
-        assert_eq!(group_settings(&image).streams, Some(expected));
+        assert_eq!(group_settings(&image).streams, expected);
     }
 
     #[test]
@@ -256,8 +248,6 @@ mod tests {
             offset_metadata_max_bytes: 15,
             offsets_retention: Duration::from_mins(16),
             offsets_retention_check_interval: millis(17),
-            streams: None,
-            marks_silence: false,
             ..GroupSettings::default()
         };
         assert_eq!(group_settings(&image), expected);

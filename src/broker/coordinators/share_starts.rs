@@ -6,7 +6,6 @@
 use std::time::Duration;
 
 use streambus_broker_shard::remote_asks;
-use streambus_metadata::FOURTH_VERSION;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::LeaderEpoch;
@@ -75,9 +74,6 @@ impl GroupCoordinator {
         group: &str,
         keys: &[PartitionKey],
     ) -> Result<(), ErrorCode> {
-        if self.shard.image(|image| image.version()) < FOURTH_VERSION {
-            return Ok(());
-        }
         if planted::on("share-defers-no-start") {
             return Ok(());
         }

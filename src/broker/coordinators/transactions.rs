@@ -348,12 +348,7 @@ impl LeadershipObserver for TransactionCoordinator {
     }
 
     fn absorbed(&self, delta: &Delta, _deleted: &[Rc<Topic>]) {
-        let is_set = |change: &Change| {
-            matches!(
-                change,
-                Change::BrokerConfigsSet { .. } | Change::VersionFinalized { .. }
-            )
-        };
+        let is_set = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
         if !delta.changes.iter().any(is_set) {
             return;
         }

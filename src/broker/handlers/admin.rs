@@ -8,7 +8,7 @@ use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::{BrokerPlace, Routing};
 use streambus_metadata::{
-    Command, Decision, Destination, Layout, ManualPartition, NodeId, Refusal, SECOND_VERSION,
+    Command, Decision, Destination, Layout, ManualPartition, NodeId, Refusal,
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
@@ -147,10 +147,9 @@ pub(super) fn manual_partition(
     let load = |place: &Destination| cluster.lane_partitions(place.node);
     let names_cores = { places.iter() }.any(|place| place.lanes.len() < load(place).len());
     // Otherwise the controller spreads the followers. See `ManualPartition::lanes` for the bounds.
-    let keeps_cores = names_cores && cluster.version() >= SECOND_VERSION;
     let chosen = places
         .iter()
-        .take(if keeps_cores { u8::MAX.into() } else { 1 });
+        .take(if names_cores { u8::MAX.into() } else { 1 });
     Ok(ManualPartition {
         lanes: chosen
             .map_while(|place| lane_of(load(place), &place.lanes, turn))

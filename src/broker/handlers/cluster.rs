@@ -138,7 +138,7 @@ pub(crate) async fn abandon_broker(
 ) -> Result<AbandonBrokerResponse<'static>, CloseReason> {
     let abandon = async {
         let node = node_of(call, BrokerId(request.broker_id))?;
-        // An earlier version records no former replicas, so none keeps a node from its removal.
+        // Version 5 records no former replicas, so none keeps a node from its removal.
         let command = if call.cluster(|cluster| cluster.version() < SIXTH_VERSION) {
             Command::RemoveNode { node }
         } else {

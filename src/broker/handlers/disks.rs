@@ -7,7 +7,7 @@ use std::path::Path;
 use streambus_broker_kafka::call::Call;
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::request_memory::Steps;
-use streambus_metadata::{DiskState, FOURTH_VERSION};
+use streambus_metadata::DiskState;
 use streambus_proto::ids::TopicId;
 use streambus_proto::messages::describe_disks_response::{
     DescribedDisk, ReplicasOfTopic, WeighedReplica,
@@ -27,11 +27,7 @@ pub(crate) async fn describe_disks(
     let room = ResponseRoom::new(call);
     let mut steps = Steps::default();
     let mut topics: BTreeMap<TopicId, BTreeMap<i32, WeighedReplica>> = BTreeMap::new();
-    let directories = call.config().data.directories().len();
-    // Before cluster version 4, the metadata do not say which disk has a lane.
-    let is_reported =
-        directories == 1 || call.cluster(|cluster| cluster.version() >= FOURTH_VERSION);
-    let mut disks = disks(call, is_reported).await;
+    let mut disks = disks(call).await;
     for core in call.all_cores() {
         let sizes = call.partition_sizes(core).await;
         room.take(sizes.len() * PARTITION_BYTES)?;
@@ -39,13 +35,11 @@ pub(crate) async fn describe_disks(
             steps.next().await;
             if !size.is_copy {
                 disks[size.directory].live_bytes += signed(size.size_bytes);
-                disks[size.directory].replicas += i64::from(!is_reported);
                 let replica = topics
                     .entry(size.key.topic)
                     .or_default()
                     .entry(size.key.index);
                 let replica = replica.or_default();
-                replica.disk = i16::try_from(size.directory).unwrap_or(0);
                 replica.bytes = signed(size.size_bytes);
                 replica.bytes_per_second = signed(size.bytes_per_second);
             }
@@ -60,7 +54,6 @@ pub(crate) async fn describe_disks(
         let own = (0..topic.partition_count()).filter_map(|partition_index| {
             let (disk, next_disk) = call.cluster(|it| it.own_replica(&topic, partition_index))?;
             let weight = weights.get(&partition_index).cloned().unwrap_or_default();
-            let disk = if is_reported { disk } else { weight.disk };
             Some(WeighedReplica {
                 partition_index,
                 disk,
@@ -82,7 +75,7 @@ pub(crate) async fn describe_disks(
     })
 }
 
-async fn disks(call: &Call, is_reported: bool) -> Vec<DescribedDisk<'static>> {
+async fn disks(call: &Call) -> Vec<DescribedDisk<'static>> {
     let rooms = call.disk_rooms().await;
     let min_free_bytes = call.config().storage.min_free_bytes;
     let directories = call.config().data.directories().into_iter().enumerate();
@@ -93,8 +86,7 @@ async fn disks(call: &Call, is_reported: bool) -> Vec<DescribedDisk<'static>> {
         if capacity > 0 && free < min_free_bytes {
             state = DiskState::Full;
         }
-        let mut lanes = call.cluster(|cluster| cluster.own_lanes(nth));
-        lanes.retain(|_| is_reported);
+        let lanes = call.cluster(|cluster| cluster.own_lanes(nth));
         let brokers = lanes.iter().map(|(broker, _)| broker.0);
         DescribedDisk {
             path: path.to_owned().into(),

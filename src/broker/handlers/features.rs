@@ -7,7 +7,7 @@
 use streambus_broker_kafka::call::{Call, ClusterFacts};
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::host::Host;
-use streambus_metadata::{Command, FIFTH_VERSION, Refusal, THIRD_VERSION};
+use streambus_metadata::{Command, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_proto::messages::api_versions_response::{
@@ -24,11 +24,11 @@ use super::topics::code_and_message;
 /// The features and their versions.
 const FEATURES: [(&str, i16); 2] = [("group.version", 1), ("transaction.version", 2)];
 
-/// The feature of share groups. It comes with the cluster version that has their formats. Level 2
-/// has dead letters. Scripts turn share groups on by an upgrade to level 1, so that succeeds too.
+/// The feature of share groups. Level 2 has dead letters. Scripts turn share groups on by an
+/// upgrade to level 1, so that succeeds too.
 const SHARE_FEATURE: (&str, i16) = ("share.version", 2);
 
-/// The feature of streams groups. It comes with the cluster version that has their formats.
+/// The feature of streams groups.
 const STREAMS_FEATURE: (&str, i16) = ("streams.version", 1);
 
 /// The feature for the version of the cluster.
@@ -105,12 +105,8 @@ pub(crate) fn versions(
     let mut features = FEATURES
         .map(|(name, version)| (name, [version; 3]))
         .to_vec();
-    if cluster.version() >= THIRD_VERSION {
-        features.push((SHARE_FEATURE.0, [1, SHARE_FEATURE.1, SHARE_FEATURE.1]));
-    }
-    if cluster.version() >= FIFTH_VERSION {
-        features.push((STREAMS_FEATURE.0, [STREAMS_FEATURE.1; 3]));
-    }
+    features.push((SHARE_FEATURE.0, [1, SHARE_FEATURE.1, SHARE_FEATURE.1]));
+    features.push((STREAMS_FEATURE.0, [STREAMS_FEATURE.1; 3]));
     features.push((
         CLUSTER_VERSION,
         [own.oldest, cluster.version(), own.newest].map(i16::from),
@@ -164,13 +160,8 @@ async fn update(
             (CLUSTER_VERSION, Ok(version)) => command = Some(Command::FinalizeVersion { version }),
             (name, _) if FEATURES.contains(&(name, update.max_version_level)) => {}
             (name, Ok(level @ (1 | 2)))
-                if name == SHARE_FEATURE.0 && (level == 2 || is_upgrade) =>
-            {
-                call.require_share_groups()?;
-            }
-            (name, _) if (name, update.max_version_level) == STREAMS_FEATURE => {
-                call.require_version(FIFTH_VERSION)?;
-            }
+                if name == SHARE_FEATURE.0 && (level == 2 || is_upgrade) => {}
+            (name, _) if (name, update.max_version_level) == STREAMS_FEATURE => {}
             _ => return Err(refused(&update, call.version)),
         }
     }
@@ -238,8 +229,14 @@ mod tests {
                 .collect();
             assert_eq!(
                 finalized,
-                [FEATURES[0], FEATURES[1], (CLUSTER_VERSION, 1)]
-                    .map(|(name, version)| (name.to_owned(), version))
+                [
+                    FEATURES[0],
+                    FEATURES[1],
+                    SHARE_FEATURE,
+                    STREAMS_FEATURE,
+                    (CLUSTER_VERSION, 5)
+                ]
+                .map(|(name, version)| (name.to_owned(), version))
             );
             let mut supported = answer.supported_features.iter();
             assert!(supported.all(|feature| feature.min_version > 0));

@@ -433,11 +433,12 @@ async fn move_to_disk(
     if directories.len() == 1 {
         return Ok(());
     }
-    let (node, version) = call.cluster(|cluster| (cluster.node(), cluster.version()));
-    if version < streambus_metadata::FOURTH_VERSION {
-        return Err(ErrorCode::PolicyViolation);
-    }
-    let moved = call.submit(MoveToDisk { key, node, path }.into()).await;
+    let command = call.cluster(|cluster| MoveToDisk {
+        key,
+        node: cluster.node(),
+        path,
+    });
+    let moved = call.submit(command.into()).await;
     moved.map(drop).map_err(|refusal| refusal.code)
 }
 

@@ -27,37 +27,16 @@ use streambus_proto::messages::{
     AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DeleteShareGroupOffsetsRequest,
     DeleteShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
     DescribeShareGroupOffsetsResponse, ExportShareProgressRequest, ExportShareProgressResponse,
-    ImportShareProgressRequest, ImportShareProgressResponse, Message, Request,
-    ShareGroupDescribeRequest, ShareGroupDescribeResponse, ShareGroupHeartbeatRequest,
-    ShareGroupHeartbeatResponse,
+    ImportShareProgressRequest, ImportShareProgressResponse, Message, ShareGroupDescribeRequest,
+    ShareGroupDescribeResponse, ShareGroupHeartbeatRequest, ShareGroupHeartbeatResponse,
 };
 use streambus_proto::share::ShareProgress;
 use streambus_proto::wire::ArrayBuilder;
-use streambus_rules::groups::Answer;
 use streambus_storage::PartitionKey;
 
-use super::groups::{self, part};
+use super::groups::{ask, part};
 use super::response_room::ResponseRoom;
 use super::together::describe_each;
-
-const NOT_FINALIZED: &str = "share groups need cluster version 3: run streambus cluster upgrade finalize once all nodes are upgraded";
-
-/// Passes a request to the coordinator, if the cluster has share groups.
-async fn ask<'a, R>(
-    call: &Call,
-    group: &str,
-    request: &R,
-    asked: GroupRequest<'_>,
-) -> Result<R::Response, CloseReason>
-where
-    R: Request<'a>,
-    R::Response: TryFrom<Answer, Error = Answer>,
-{
-    match call.require_share_groups() {
-        Ok(()) => groups::ask(call, group, request, asked).await,
-        Err(refusal) => call.refuse(request, refusal.code, NOT_FINALIZED).await,
-    }
-}
 
 /// `ShareGroupHeartbeat`.
 pub(crate) async fn heartbeat<'a>(
@@ -125,9 +104,6 @@ pub(crate) async fn describe<'a>(
     call: &Call,
     request: &ShareGroupDescribeRequest<'a>,
 ) -> Result<ShareGroupDescribeResponse<'a>, CloseReason> {
-    if let Err(refusal) = call.require_share_groups() {
-        return call.refuse(request, refusal.code, NOT_FINALIZED).await;
-    }
     let describe = async |id: Cow<'a, str>, room: Result<(), ErrorCode>| {
         let asked = ShareGroupDescribeRequest::default();
         let described = match room {
@@ -216,9 +192,6 @@ pub(crate) async fn describe_offsets<'a>(
     call: &Call,
     request: &DescribeShareGroupOffsetsRequest<'a>,
 ) -> Result<DescribeShareGroupOffsetsResponse<'a>, CloseReason> {
-    if let Err(refusal) = call.require_share_groups() {
-        return call.refuse(request, refusal.code, NOT_FINALIZED).await;
-    }
     let room = ResponseRoom::new(call);
     let mut steps = Steps::default();
     let flexible_from = DescribeShareGroupOffsetsResponse::FLEXIBLE_FROM;

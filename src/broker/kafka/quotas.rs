@@ -275,7 +275,6 @@ mod tests {
                 changes: vec![change],
             });
         };
-        absorb(&mut image, Change::VersionFinalized { version: 2 });
         let alice = Principal::user("alice").within(Some("a"));
         assert_eq!(client_quota(&image, &alice, "app", 0), None);
         for (limit, (user, client_id, by_user, by_client)) in (1_u32..).zip([

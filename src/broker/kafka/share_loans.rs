@@ -5,7 +5,6 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
-use streambus_metadata::FOURTH_VERSION;
 use streambus_rules::shares::Holder;
 use streambus_rules::shares::loans::{CONFIRM_EVERY, WorkPace};
 use streambus_shards::sync::Notify;
@@ -47,11 +46,11 @@ impl SessionLoans {
         }
     }
 
-    /// Whether a poll from each broker may be too much for the member, and the cluster has claims.
+    /// Whether a poll from each broker may be too much for the member.
     pub(super) fn must_claim(&self, poll: i64, brokers: i64, lock: Duration) -> bool {
         let is_easy =
             brokers <= FEW_BROKERS && self.pace.borrow().easily_finishes(poll * brokers, lock);
-        brokers > 1 && !is_easy && self.shard.image(|image| image.version()) >= FOURTH_VERSION
+        brokers > 1 && !is_easy
     }
 
     /// The member has finished this many records, or asks for more, or is gone. Its loan ends.

@@ -8,7 +8,7 @@ use std::task::Poll;
 use streambus_broker_control::Submit;
 use streambus_broker_coordinators::producer_ids::ProducerIds;
 use streambus_broker_shard::{Shard, Space};
-use streambus_metadata::THIRD_VERSION;
+use streambus_metadata::FIFTH_VERSION;
 use streambus_metadata::{
     Change, Command, Decision, Delta, Identity, Image, Layout, Limits, NodeFile, NodeId, NodeView,
     Registration,
@@ -69,7 +69,7 @@ pub fn image(topics: &[(&str, i32)]) -> NodeView {
         settings: Arc::default(),
         limits: LIMITS,
     };
-    let mut image = NodeView::new(Image::default(), identity, file);
+    let mut image = NodeView::new(Image::of_version(FIFTH_VERSION), identity, file);
     image.absorb(&Delta {
         after: image.index(),
         index: image.index().next(),
@@ -327,14 +327,7 @@ pub async fn dispatched(
 ) -> Vec<u8> {
     let metrics = Rc::new(CoreMetrics::new(&Registry::new(), 0, 1));
     let mesh = mesh_seeds(1).remove(0).grow();
-    let mut image = image(topics);
-    image.absorb(&Delta {
-        after: image.index(),
-        index: image.index().next(),
-        changes: vec![Change::VersionFinalized {
-            version: THIRD_VERSION,
-        }],
-    });
+    let image = image(topics);
     let space = Space::new(CoreId(0), "/nowhere".into(), 0);
     let shard = Shard::new(mesh, image, Vec::new(), None, metrics, space);
     let broker = Broker::new(

@@ -12,24 +12,24 @@ use std::time::Duration;
 
 use streambus_broker_control::founding::foreign_seed;
 use streambus_broker_control::log::OpenedLog;
-use streambus_broker_control::quorum::{ClusterRules, Quorum, QuorumHandle, SearchEnd};
+use streambus_broker_control::quorum::{ClusterRules, OwnNode, Quorum, QuorumHandle, SearchEnd};
 use streambus_broker_control::{Controller, Leaseholder, MetadataScrub, second_cluster};
 use streambus_broker_shard::Messenger;
 use streambus_broker_shard::replicas::{Holes, LeftMarks};
 use streambus_broker_shard::upkeep;
 use streambus_metadata::commands::{LoseCache, ReportDisks, SuspectNode};
-use streambus_metadata::{
-    Command, DataDirectory, Decision, FOURTH_VERSION, NodeFile, SECOND_VERSION,
-};
+use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
 use streambus_planted as planted;
 use streambus_rules::lease::Lease;
 use streambus_shards::{
     DiskError, Queue, Task, disk, halt, sleep, spawn, spawn_in, spawn_thread, take_control_cpu,
     timeout,
 };
+use streambus_telemetry::Health;
 
 use super::admission::demand_secret_when_due;
 use super::control_link::{ControlAsk, ControlLink, CoresLink, LinkSeed, link_seeds};
+use super::listeners::TakenCluster;
 use super::prepare::{Membership, Start, marks, open_metadata};
 use super::starts::Starts;
 
@@ -98,17 +98,10 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
     second_cluster::check(Path::new(&config.data.dir), &member.own).await?;
     let opened = open_metadata(Path::new(&config.data.dir), &start.identity, config).await;
     let OpenedLog { image, log, .. } = opened.map_err(|error| error.to_string())?;
-    let rules = ClusterRules {
-        heartbeat_every: Duration::from_millis(config.cluster.heartbeat_ms),
-        session_timeout: Duration::from_millis(config.cluster.session_timeout_ms),
-        election_timeout: Duration::from_millis(config.cluster.election_timeout_ms),
-        restart_wait: Duration::from_millis(config.cluster.restart_wait_ms),
-        voters_max: config.cluster.voters,
-    };
+    let rules = ClusterRules::of(&config.cluster);
     let network = start.around.network(config, 0);
     let handle = QuorumHandle::new(member.own.clone(), file, rules, Rc::clone(&network), image);
-    // Before Raft brings the metadata up to date.
-    let starts = Starts::read(Path::new(&config.data.dir), handle.registered_incarnation()).await;
+    let starts = Starts::read(Path::new(&config.data.dir), member.last_incarnation).await;
     if let Some(proof) = &start.around.guard.security.cluster {
         spawn(demand_secret_when_due(
             Arc::clone(proof),
@@ -161,15 +154,24 @@ async fn run(start: Arc<Start>, file: NodeFile, link: LinkSeed) -> Result<(), St
 /// for it.
 async fn keep_searching(start: Arc<Start>, handle: Rc<QuorumHandle>) {
     let member = member(&start);
-    let seeds = member.taken.seeds.clone();
+    let directory = Path::new(&start.config.data.dir);
     let health = Arc::clone(&start.around.health);
-    let reason = match handle.run_voter_search(seeds, health).await {
-        SearchEnd::OtherCluster(other) => {
-            second_cluster::mark(Path::new(&start.config.data.dir), &member.own, &other).await
-        }
-        SearchEnd::Removed => REMOVED.to_owned(),
-    };
+    let reason = search_voters(handle, &member.own, &member.taken, directory, health).await;
     halt::<()>(&reason).await;
+}
+
+/// Looks for the controller whenever the node has none. Returns why the node must end.
+pub(super) async fn search_voters(
+    handle: Rc<QuorumHandle>,
+    own: &OwnNode,
+    taken: &TakenCluster,
+    directory: &Path,
+    health: Arc<Health>,
+) -> String {
+    match handle.run_voter_search(taken.seeds.clone(), health).await {
+        SearchEnd::OtherCluster(other) => second_cluster::mark(directory, own, &other).await,
+        SearchEnd::Removed => REMOVED.to_owned(),
+    }
 }
 
 impl ControlThread {
@@ -190,7 +192,6 @@ impl ControlThread {
     async fn check_age(&self, starts: Starts) -> Result<(), String> {
         let member = member(&self.start);
         self.submit_at_start(Command::Barrier).await?;
-        let version = self.handle.cluster_version();
         let registered = self.handle.registered_incarnation();
         let mut is_suspect = registered.is_some_and(|start| !starts.has(start));
         if planted::on("suspect-nobody") {
@@ -199,11 +200,6 @@ impl ControlThread {
         let is_back = |lane| self.handle.is_lane_failed(lane) && !self.start.disks.is_offline(lane);
         let lanes = (0..self.start.lanes).filter(|lane| is_suspect || is_back(*lane));
         let lanes = member.suspect_lanes.get_or_init(|| lanes.collect());
-        if version < SECOND_VERSION {
-            // The node may only have crashed. Its replicas stay in sync, and lead last.
-            member.has_torn_tail.fetch_or(is_suspect, Ordering::Release);
-            return Ok(());
-        }
         self.note_lost_ends(lanes).await?;
         if is_suspect {
             tracing::warn!(
@@ -255,12 +251,10 @@ impl ControlThread {
     /// No replica may be elected whose disk has failed before the first heartbeat.
     async fn report_disks(&self) -> Result<(), String> {
         let start = &self.start;
-        let version = self.handle.cluster_version();
         let broker_epoch = self
             .handle
             .broker_epoch(member(start).registration.incarnation);
-        let is_due = version >= FOURTH_VERSION && start.disks.is_several();
-        let Some(broker_epoch) = broker_epoch.filter(|_| is_due) else {
+        let Some(broker_epoch) = broker_epoch.filter(|_| start.disks.is_several()) else {
             return Ok(());
         };
         let node = start.identity.node;

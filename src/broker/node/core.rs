@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_broker_control::log::{MetadataLog, OpenedLog};
 use streambus_broker_control::quorum::Rebalancer;
-use streambus_broker_control::{Controller, MetadataScrub, Submit, limits};
+use streambus_broker_control::{Controller, MetadataScrub, Submit, node_file};
 use streambus_broker_handlers::APIS;
 use streambus_broker_kafka::Broker;
 use streambus_broker_replication as replication;
@@ -18,7 +18,7 @@ use streambus_broker_shard::replicas::Holes;
 use streambus_broker_shard::{
     Shard, Space, core_moves, gauge, keep_former_replicas, quotas, replicas, upkeep,
 };
-use streambus_metadata::{FIRST_VERSION, Image, NodeFile, NodeView};
+use streambus_metadata::{Image, NodeView};
 use streambus_proto::queries::CATALOGUE_TOPIC;
 use streambus_shards::sync::either;
 use streambus_shards::{
@@ -61,11 +61,7 @@ async fn open_and_serve(
     let lanes = or_halt(open_lanes(&start, core, &image, &metrics.wal).await).await;
     let controller = is_first_core.then(Rc::<Controller>::default);
     let log = log.map(|log| (image.clone(), log));
-    let file = NodeFile {
-        node: start.identity.node,
-        settings: Arc::new(start.config.by_kafkas_names()),
-        limits: limits(&start.config),
-    };
+    let file = node_file(start.identity.node, &start.config);
     let space = Space::of_disks(context.core, disks_of(&start, &lanes));
     let shard = Shard::new(
         context.mesh,
@@ -325,20 +321,6 @@ async fn meet_other_nodes(
     );
     let network = start.around.network(&start.config, core);
     broker.reach_nodes_by(Rc::clone(&network));
-    if shard.image(|image| image.version()) == FIRST_VERSION {
-        let listener = member.taken.own[core].listen();
-        let listener = listener.map_err(|error| format!("{}: {error}", member.taken.address));
-        let listener = or_halt(listener).await;
-        let serving = replication::serve_own_port(Rc::clone(shard), Rc::clone(&network), listener);
-        let start = Arc::clone(start);
-        spawn(async move {
-            serving.await;
-            if let Some(member) = &start.cluster {
-                member.taken.own[core].stop_listening();
-            }
-        })
-        .detach();
-    }
     let session = Duration::from_millis(start.config.cluster.session_timeout_ms);
     Some(replication::start(shard, network, session))
 }

@@ -8,7 +8,7 @@ use streambus_broker_control::Submit;
 use streambus_broker_shard::Shard;
 use streambus_broker_shard::asks::{DiskTimes, LookAtDisks};
 use streambus_metadata::commands::ReportDisks;
-use streambus_metadata::{DiskState, FOURTH_VERSION, NodeView};
+use streambus_metadata::{DiskState, NodeView};
 use streambus_rules::slow_disks::SlowDisks;
 use streambus_shards::sync::either;
 use streambus_shards::{File, OpenOptions, now, sleep, timeout};
@@ -27,12 +27,6 @@ pub(super) async fn keep_watching(start: Arc<Start>, shard: Rc<Shard>) {
     let mut failed = disks.failed();
     let mut refusals = vec![0; states.len()];
     while !shard.lifecycle.is_stopping() {
-        if shard.image(|image| image.version()) < FOURTH_VERSION {
-            // A drain may follow the upgrade at once.
-            let upgraded = shard.reaches_version(FOURTH_VERSION);
-            either(upgraded, shard.lifecycle.stop_began()).await;
-            continue;
-        }
         let answers = shard
             .messenger
             .ask_all(&LookAtDisks {

@@ -2,26 +2,18 @@
 //! that its settings name, and never because it was started on a larger machine.
 
 use streambus_broker_config::{CORE_MEMORY_BYTES, LANES_MAX, node_memory_bytes};
-use streambus_metadata::THIRD_VERSION;
 use streambus_settings::Config;
 
 use super::disks::Disks;
 
-/// The lanes of this start. The node has registered `before` of them, in a cluster of `version`.
+/// The lanes of this start. The node has registered `before` of them.
 pub(super) fn decide(
     config: &Config,
     disks: &Disks,
     (cores, before): (u16, u16),
-    version: u8,
 ) -> Result<u16, String> {
-    if disks.directories().len() > 1 && version < THIRD_VERSION {
-        return Err(format!(
-            "a second directory in data.dirs needs cluster version {THIRD_VERSION}, and the cluster has {version}; start without it, and run `streambus cluster upgrade finalize`"
-        ));
-    }
     let lanes = match u16::try_from(config.data.lanes).expect("bounded by the settings") {
         0 if before == 0 => cores.max(bounded(config.data.dirs.0.len())),
-        0 if version < THIRD_VERSION => before,
         0 => {
             let storage = &config.storage;
             let before = before.max(disks.noted_lanes());

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use streambus_broker_config::hosts_overlap;
 use streambus_broker_kafka::{Broker, CorePort, InProcessEntry, ListenerPlan, accept};
-use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint, FIRST_VERSION};
+use streambus_metadata::{CLUSTER_ENDPOINT, Endpoint};
 use streambus_settings::Config;
 use streambus_settings::cluster::ClusterConfig;
 use streambus_settings::node::{Advertise, ListenerConfig};
@@ -65,8 +65,6 @@ pub(super) struct TakenCluster {
     pub(super) address: String,
     /// The address that it is at this start.
     at: SocketAddr,
-    /// One for each core. They listen only in cluster version 1.
-    pub(super) own: Vec<BoundAddress>,
     /// The nodes to ask at the first start, in order.
     pub(super) seeds: Vec<String>,
 }
@@ -82,7 +80,7 @@ pub fn take_listeners(config: &Config, cores: usize) -> Result<TakenAddresses, N
     let taken = TakenAddresses {
         clients: clients.collect::<Result<_, _>>()?,
         cluster: cluster
-            .map(|address| take_cluster(address, &config.cluster, cores))
+            .map(|address| take_cluster(address, &config.cluster))
             .transpose()?,
     };
     refuse_shared_ports(config, &taken)?;
@@ -136,11 +134,7 @@ fn overlap(one: SocketAddr, other: SocketAddr) -> bool {
 }
 
 /// Binds the addresses for other nodes.
-fn take_cluster(
-    address: &str,
-    config: &ClusterConfig,
-    cores: usize,
-) -> Result<TakenCluster, NodeError> {
+fn take_cluster(address: &str, config: &ClusterConfig) -> Result<TakenCluster, NodeError> {
     let failed = |reason: String| NodeError::Address {
         listener: "cluster".to_owned(),
         address: address.to_owned(),
@@ -179,18 +173,11 @@ fn take_cluster(
             (found.map_err(&failed)?, remedy)
         }
     };
-    let take = |address: SocketAddr| {
-        let taken = check_free(address).and_then(|()| BoundAddress::take(address, false));
-        taken.map_err(|error| failed(busy(&error, remedy)))
-    };
-    let any_port = SocketAddr::new(bound.ip(), 0);
+    let shared = check_free(bound).and_then(|()| BoundAddress::take(bound, false));
     Ok(TakenCluster {
-        shared: take(bound)?,
+        shared: shared.map_err(|error| failed(busy(&error, remedy)))?,
         address: address.to_owned(),
         at: own,
-        own: (0..cores)
-            .map(|_| take(any_port))
-            .collect::<Result<_, _>>()?,
         seeds: if seeds.is_empty() {
             vec![address.to_owned()]
         } else {
@@ -209,16 +196,12 @@ fn host_and_port(name: &str) -> Option<(&str, u16)> {
 
 impl TakenCluster {
     /// Where other nodes find the cores, for the registration of the node.
-    pub(super) fn endpoint(&self, version: u8) -> Endpoint {
-        let ports = self
-            .own
-            .iter()
-            .filter_map(|own| Some(own.local_addr().ok()?.port()));
+    pub(super) fn endpoint(&self) -> Endpoint {
         Endpoint {
             name: CLUSTER_ENDPOINT.to_owned(),
             host: self.at.ip().to_string(),
             port: self.at.port(),
-            core_ports: ports.filter(|_| version == FIRST_VERSION).collect(),
+            core_ports: Vec::new(),
         }
     }
 }

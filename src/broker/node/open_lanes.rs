@@ -9,7 +9,7 @@ use streambus_broker_config::lane_config;
 use streambus_broker_control::repair_check::can_spare;
 use streambus_broker_shard::{DiskSpace, OpenedLane, gauge, saved_producers};
 use streambus_metadata::tables::CoreMove;
-use streambus_metadata::{DiskState, FOURTH_VERSION, Image};
+use streambus_metadata::{DiskState, Image};
 use streambus_shards::{disk, now};
 use streambus_storage::offline::Depth;
 use streambus_storage::{Lane, LaneConfig, RecoveredPartition, Recovery, StorageError};
@@ -41,7 +41,7 @@ pub(super) async fn open_lanes(
         let began = now();
         let (lane, recovery, is_known) = match open_lane(start, image, number).await {
             Ok(opened) => opened,
-            Err(Unopened::Lost(reason)) if disk > 0 && image.version() >= FOURTH_VERSION => {
+            Err(Unopened::Lost(reason)) if disk > 0 => {
                 start.disks.fail(disk, &reason);
                 continue;
             }

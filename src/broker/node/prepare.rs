@@ -37,6 +37,7 @@ use super::lane_count;
 use super::late_writes::await_late_writes;
 use super::listeners::{TakenAddresses, TakenCluster, TakenListener};
 use super::locks::{lock_disks, lock_new_disks};
+use super::migration;
 use super::rejoin::{REJOIN, check_cluster, former_identity};
 use super::{NodeError, Ready, ReadyListener};
 
@@ -127,6 +128,8 @@ pub(super) struct Membership {
     pub(super) own: OwnNode,
     /// Sent to the controller once the node can serve.
     pub(super) registration: Registration,
+    /// The last start of this node that its own metadata named when this start began.
+    pub(super) last_incarnation: Option<u64>,
     /// Whether lanes may be other ones than at the last start.
     pub(super) may_have_new_lanes: bool,
     /// Whether lanes may be missing.
@@ -209,6 +212,21 @@ async fn lock_and_check(
     let mut opened = identify(&directory, &config).await?;
     let identity = opened.identity.clone();
     admission::apply(&around.guard.security, &opened)?;
+    // A migration brings the metadata up to date, which would hide that they are an older copy.
+    let last_start = opened.image.registration(identity.node);
+    let last_incarnation = last_start.map(|registration| registration.incarnation);
+    let is_member = !opened.image.voters().is_empty();
+    if let Some(taken) = &cluster
+        && is_member
+        && opened.image.version() < around.versions.oldest
+    {
+        let own = own_node(&opened, taken).map_err(failed)?;
+        let migrated = Box::pin(migration::migrate(opened, own, taken, &config, &around)).await;
+        migrated.map_err(failed)?;
+        opened = identify(&directory, &config).await?;
+        // The cluster may have a later version by now, with stricter rules.
+        admission::apply(&around.guard.security, &opened)?;
+    }
     locks.extend(lock_new_disks(&config, &mut disks, &opened)?);
     let registration = registration(
         &opened,
@@ -221,13 +239,14 @@ async fn lock_and_check(
     let lanes = registration.lanes;
     disks.claim(&identity, lanes).await.map_err(failed)?;
     let cluster = if let Some(taken) = cluster {
-        let begun = begin_cluster(&directory, &mut opened, &taken).await;
+        let begun = begin_cluster(&directory, &mut opened, &taken, around.versions).await;
         begun.map_err(failed)?;
         let mut member = membership(&opened, taken, registration, &around).map_err(failed)?;
         let moved =
             new_address::check(&around.network(&config, 0), &member.own, &opened.image).await;
         moved.map_err(|refusal| failed(refusal.0))?;
         let has = |mark| disk::exists(&directory.join(mark));
+        member.last_incarnation = last_incarnation;
         member.is_new = has(JOINED) || has(REJOIN);
         member.may_have_new_lanes = has(JOINED) || has(REPAIRED);
         Some(member)
@@ -465,6 +484,7 @@ async fn begin_cluster(
     directory: &Path,
     opened: &mut OpenedLog,
     taken: &TakenCluster,
+    versions: Versions,
 ) -> Result<(), String> {
     if !opened.image.voters().is_empty() {
         return Ok(());
@@ -481,7 +501,10 @@ async fn begin_cluster(
         node: opened.identity.node,
         address: taken.address.clone(),
     };
-    let begun = opened.log.begin_cluster(&mut opened.image, own).await;
+    let begun = opened
+        .log
+        .begin_cluster(&mut opened.image, own, versions.oldest)
+        .await;
     begun.map_err(|error| error.to_string())?;
     tracing::info!(
         address = %taken.address,
@@ -490,13 +513,8 @@ async fn begin_cluster(
     Ok(())
 }
 
-/// Checks that the cluster has this node.
-fn membership(
-    opened: &OpenedLog,
-    taken: TakenCluster,
-    registration: Registration,
-    around: &Surroundings,
-) -> Result<Membership, String> {
+/// Checks that the cluster has this node, and returns its identity there.
+fn own_node(opened: &OpenedLog, taken: &TakenCluster) -> Result<OwnNode, String> {
     let node = opened.identity.node;
     let mut members = opened.image.members();
     let Some(own) = members.find(|member| member.node == node) else {
@@ -505,18 +523,25 @@ fn membership(
             node.0
         ));
     };
-    let mut registration = registration;
-    registration
-        .listeners
-        .push(taken.endpoint(opened.image.version()));
+    Ok(OwnNode {
+        cluster_id: opened.identity.cluster_id.clone(),
+        node,
+        raft_id: own.raft_id,
+        address: taken.address.clone(),
+    })
+}
+
+fn membership(
+    opened: &OpenedLog,
+    taken: TakenCluster,
+    mut registration: Registration,
+    around: &Surroundings,
+) -> Result<Membership, String> {
+    registration.listeners.push(taken.endpoint());
     registration.announce(around.guard.security.protection());
     Ok(Membership {
-        own: OwnNode {
-            cluster_id: opened.identity.cluster_id.clone(),
-            node,
-            raft_id: own.raft_id,
-            address: taken.address.clone(),
-        },
+        own: own_node(opened, &taken)?,
+        last_incarnation: None,
         taken,
         registration,
         may_have_new_lanes: false,
@@ -540,17 +565,13 @@ fn registration(
     listeners: Vec<Endpoint>,
     versions: Versions,
 ) -> Result<Registration, String> {
-    let fits = versions.check(opened.image.version());
+    // A member has migrated by now. A node that is alone raises its version later in this start.
+    let fits = versions.check(opened.image.version().max(versions.oldest));
     fits.map_err(|refusal| refusal.message)?;
     let registered = opened.image.registration(opened.identity.node);
     let before = registered.map_or(0, |registered| registered.lanes);
     let cores = u16::try_from(cores).expect("bounded by the settings");
-    // A node that is alone finalizes with this registration.
-    let version = match config.cluster.address {
-        Some(_) => opened.image.version(),
-        None => versions.newest,
-    };
-    let lanes = lane_count::decide(config, disks, (cores, before), version)?;
+    let lanes = lane_count::decide(config, disks, (cores, before))?;
     Ok(Registration {
         cores,
         lanes,
@@ -570,8 +591,12 @@ async fn register(mut opened: OpenedLog, registration: Registration) -> Result<(
     }
     let lanes = opened.image.lane_partitions(node).len();
     let has_new_lanes = usize::from(registration.lanes) > lanes;
+    let is_too_old = opened.image.version() < registration.versions.oldest;
     let registered = opened.log.register(&mut opened.image, node, registration);
     match registered.await {
+        Err(LogError::Journal(full)) if is_too_old && full.is_no_space() => Err(format!(
+            "{full}; the data of an earlier release must be migrated first: free some space, or start that release and delete a topic"
+        )),
         // The node must start on a full disk, so that topics can be deleted.
         Err(LogError::Journal(full)) if !has_new_lanes && full.is_no_space() => {
             tracing::warn!(%full, "no space to register; the node keeps the registration of its last start");

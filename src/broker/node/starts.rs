@@ -6,7 +6,7 @@
 //!
 //! A copy that was taken during the latest start does not show here: see `shard::replicas::checks`.
 //!
-//! The file belongs to cluster version 2. Without it, the node's own metadata name its last start.
+//! Release 0.1 has no such file. Without it, the node's own metadata name its last start.
 //! They miss a start that crashed while it registered, so such a node is suspect without need.
 
 use std::path::{Path, PathBuf};

@@ -1,5 +1,5 @@
 //! A frame whose checksum leaves records to the checksums of their batches. That saves both nodes a
-//! pass over the records. It needs cluster version 3, and wraps the frame that the receiver gets:
+//! pass over the records. It wraps the frame that the receiver gets:
 //!
 //! ```text
 //! kind u8, length of the head u8, head, batches

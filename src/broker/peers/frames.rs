@@ -70,7 +70,7 @@ impl Frames {
     }
 
     /// Like [`Frames::push`], but the checksum may leave out the records of the batches. So the
-    /// receiver must verify each batch. It needs cluster version 3.
+    /// receiver must verify each batch.
     ///
     /// # Panics
     /// If the body is larger than [`FRAME_BYTES_MAX`], or the head has more than 255 bytes.

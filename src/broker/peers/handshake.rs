@@ -2,8 +2,8 @@
 //!
 //! Only TLS comes earlier. The greeting begins with the same bytes in all versions.
 //!
-//! From cluster version 2 on, the caller's greeting may also name a core. That core then gets the
-//! socket, and answers. The caller sends nothing until then, so no byte stays behind.
+//! The caller's greeting may also name a core. That core then gets the socket, and answers.
+//! The caller sends nothing until then, so no byte stays behind.
 
 use std::io;
 
@@ -94,9 +94,12 @@ fn agree(own: Versions, other: Versions) -> io::Result<()> {
     if own.has(other.oldest) || other.has(own.oldest) {
         return Ok(());
     }
-    let reason = format!(
-        "this release knows {own}, and the other node {other}; upgrade one release at a time"
-    );
+    let remedy = if other.newest < own.oldest {
+        Versions::WAYS_TO_UPGRADE
+    } else {
+        "start a later release"
+    };
+    let reason = format!("this release knows {own}, and the other node {other}; {remedy}");
     Err(io::Error::new(io::ErrorKind::Unsupported, reason))
 }
 

@@ -205,6 +205,11 @@ impl Network {
         self.timeouts.set(Timeouts::of(config));
     }
 
+    /// The cluster versions that this node knows.
+    pub fn versions(&self) -> Versions {
+        self.versions
+    }
+
     /// The present timeouts.
     pub fn timeouts(&self) -> Timeouts {
         self.timeouts.get()
@@ -219,7 +224,7 @@ impl Network {
         self.call(to, None).await
     }
 
-    /// Connects to a core of the node at `HOST:PORT`. This needs cluster version 2.
+    /// Connects to a core of the node at `HOST:PORT`.
     ///
     /// # Errors
     /// As for [`Network::connect`]. `ConnectionRefused` if the core does not serve.

@@ -72,7 +72,7 @@ pub fn view() -> NodeView {
         settings: Arc::default(),
         limits: Limits::default(),
     };
-    let mut view = NodeView::new(Image::default(), identity, file);
+    let mut view = NodeView::new(Image::of_version(Versions::OWN.oldest), identity, file);
     for node in 0..3 {
         let registration = Registration {
             lanes: 1,

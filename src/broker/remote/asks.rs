@@ -275,7 +275,6 @@ mod tests {
                     .ask_core((node, 0), CountPartitions(TopicId([99; 16])))
             };
             assert_eq!(ask().await, None);
-            absorb(&shard, Change::VersionFinalized { version: 2 });
             let voters = vec![Member {
                 raft_id: 1,
                 node,

@@ -1,13 +1,12 @@
 //! Opens and accepts a connection between two cores.
 
 use std::io;
-use std::net::SocketAddr;
 use std::rc::Rc;
 
 use streambus_broker_peers::{CalledCore, FrameReader, Frames, Network, PeerStream, SERVICE};
 use streambus_broker_shard::CoreImage;
 use streambus_broker_shard::remote::RemoteCore;
-use streambus_metadata::{CLUSTER_ENDPOINT, NodeView, SECOND_VERSION};
+use streambus_metadata::NodeView;
 
 use super::wire::Hello;
 
@@ -15,26 +14,6 @@ use super::wire::Hello;
 pub fn own_broker_epoch(image: &NodeView) -> u64 {
     let own = image.registration(image.node());
     own.map_or(0, |own| own.broker_epoch)
-}
-
-/// Where a core of another node is called.
-enum CoreRoute {
-    /// At the `cluster.address` of its node.
-    NodeAddress(String),
-    /// At a port of its own, in cluster version 1.
-    OwnPort(SocketAddr),
-}
-
-fn route(image: &NodeView, CalledCore { node, core }: CalledCore) -> Option<CoreRoute> {
-    if image.version() >= SECOND_VERSION {
-        let member = image.members().find(|member| member.node == node)?;
-        return Some(CoreRoute::NodeAddress(member.address.clone()));
-    }
-    let mut endpoints = image.registration(node)?.listeners.iter();
-    let endpoint = endpoints.find(|endpoint| endpoint.name == CLUSTER_ENDPOINT)?;
-    let port = endpoint.core_ports.get(usize::from(core))?;
-    let address = SocketAddr::new(endpoint.host.parse().ok()?, *port);
-    Some(CoreRoute::OwnPort(address))
 }
 
 /// Connects to a core of another node.
@@ -52,11 +31,12 @@ pub async fn connect(
         broker_epoch: own_broker_epoch(image),
     });
     let called = CalledCore { node, core };
-    let route = image.with(|image| route(image, called));
-    let stream = match route.ok_or(io::ErrorKind::AddrNotAvailable)? {
-        CoreRoute::NodeAddress(address) => network.connect_core(&address, called).await?,
-        CoreRoute::OwnPort(address) => network.connect(&address.to_string()).await?,
-    };
+    let address = image.with(|image| {
+        let member = image.members().find(|member| member.node == node)?;
+        Some(member.address.clone())
+    });
+    let address = address.ok_or(io::ErrorKind::AddrNotAvailable)?;
+    let stream = network.connect_core(&address, called).await?;
     let mut frames = Frames::default();
     hello.put(&mut frames);
     frames.send(&stream).await?;

@@ -2,7 +2,7 @@
 //!
 //! `shard::remote` and `shard::remote_asks` have the requests. This crate has their connections and
 //! their bytes. A connection arrives at the node's `cluster.address`, and the control thread passes
-//! it to its core. In cluster version 1, each core listens at a port of its own instead.
+//! it to its core.
 
 // The futures that answer other cores nest deeper than the default allows.
 #![recursion_limit = "256"]

@@ -206,8 +206,7 @@ impl FollowerLink {
     }
 
     fn queue(&self, request: &ReplicateRequest) {
-        let version = self.shard.image(|image| image.version());
-        put_replicate(&mut self.frames.borrow_mut(), request, version);
+        put_replicate(&mut self.frames.borrow_mut(), request);
     }
 
     fn waiting_bytes(&self) -> usize {

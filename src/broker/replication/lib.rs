@@ -16,9 +16,7 @@ mod wire;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::SECOND_VERSION;
-use streambus_shards::sync::either;
-use streambus_shards::{Listener, Queue, sleep, spawn, spawn_in};
+use streambus_shards::{Queue, sleep, spawn, spawn_in};
 
 use streambus_broker_peers::Network;
 use streambus_broker_remote::{Asks, ServeConnection};
@@ -57,14 +55,6 @@ pub fn start(shard: &Rc<Shard>, network: Rc<Network>, session: Duration) -> Rc<d
     let nodes: Rc<dyn OtherNodes> = Asks::new(Rc::clone(shard), network, serve);
     shard.messenger.nodes.connect(&nodes);
     nodes
-}
-
-/// Accepts connections at the core's own port, until the cluster no longer has version 1.
-pub async fn serve_own_port(shard: Rc<Shard>, network: Rc<Network>, listener: Listener) {
-    let leading = Rc::clone(&shard);
-    let serve = move |stream| leader::serve(Rc::clone(&leading), stream);
-    let accepting = network.accept(listener, serve);
-    either(shard.reaches_version(SECOND_VERSION), accepting).await;
 }
 
 async fn keep_configuring(shard: Rc<Shard>, network: Rc<Network>) {

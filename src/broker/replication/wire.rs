@@ -8,7 +8,6 @@ use streambus_broker_remote::wire::{put_offset, take_offset};
 use streambus_broker_shard::replicas::{
     CommittedLog, Comparison, Content, Positions, ReplicateAck, ReplicateRequest,
 };
-use streambus_metadata::THIRD_VERSION;
 use streambus_metadata::codec::{Bytes, put_key, put_option};
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::partition::PartitionKey;
@@ -23,11 +22,11 @@ const DIFFERS_FROM: u8 = 5;
 const NOT_LED: u8 = 6;
 const READ: u8 = 11;
 const STORED: u8 = 12;
-/// [`COMPARE`] with what the follower vouches for. From cluster version 2 on.
+/// [`COMPARE`] with what the follower vouches for.
 const COMPARE_COMMITTED: u8 = 32;
 /// [`BATCHES`] with what the whole ISR has. Only partitions with slack send it.
 const BATCHES_WITH_SLACK: u8 = 33;
-/// Only tiered partitions send it, so from cluster version 4 on.
+/// Only tiered partitions send it.
 const TIERED: u8 = 34;
 
 fn about(key: PartitionKey, leader_epoch: LeaderEpoch) -> Vec<u8> {
@@ -108,7 +107,7 @@ pub(super) fn take_ack(frame: &Frame) -> Option<ReplicateAck> {
     Some(report)
 }
 
-pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest, version: u8) {
+pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest) {
     let mut head = about(request.key, request.leader_epoch);
     match &request.content {
         Content::Batches {
@@ -123,10 +122,8 @@ pub(super) fn put_replicate(frames: &mut Frames, request: &ReplicateRequest, ver
             if let Some(held) = positions.held_by_all {
                 put_offset(&mut head, held);
                 frames.push_batches(BATCHES_WITH_SLACK, &head, batches);
-            } else if version >= THIRD_VERSION {
-                frames.push_batches(BATCHES, &head, batches);
             } else {
-                frames.push(BATCHES, &head, batches);
+                frames.push_batches(BATCHES, &head, batches);
             }
         }
         Content::Differs(Overlap::All) => unreachable!("equal logs get no answer"),
@@ -296,7 +293,6 @@ mod tests {
                 leader_epoch: LeaderEpoch(5),
                 content,
             },
-            THIRD_VERSION,
         );
         let arrived = arrived(frames, reports.len() + 1);
         let mut next = arrived.iter();
@@ -346,7 +342,7 @@ mod tests {
                 leader_epoch: LeaderEpoch(5),
                 content,
             };
-            put_replicate(&mut frames, &request, streambus_metadata::SECOND_VERSION);
+            put_replicate(&mut frames, &request);
         }
         put_read(&mut frames, KEY, end);
         put_stored(&mut frames, &[Buf::from(vec![4])]);
@@ -379,7 +375,7 @@ mod tests {
                 batches,
             },
         };
-        put_replicate(&mut frames, &request, streambus_metadata::FOURTH_VERSION);
+        put_replicate(&mut frames, &request);
         let frame = arrived(frames, 1).remove(0);
         assert_eq!(
             golden_line(&"Slack", &[&[frame.kind], &*frame.body].concat()),

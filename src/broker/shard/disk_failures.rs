@@ -5,7 +5,6 @@
 
 use std::rc::Rc;
 
-use streambus_metadata::FOURTH_VERSION;
 use streambus_planted as planted;
 use streambus_shards::spawn;
 use streambus_storage::StorageError;
@@ -18,7 +17,7 @@ use super::asks::{CONTROLLER_CORE, LookAtDisks};
 pub(super) fn lane_failed(shard: &Rc<Shard>, lane: u16, error: &StorageError) {
     let lane = shard.lanes.get(lane);
     let disk = lane.map_or(0, |lane| shard.space.position_of(lane));
-    if disk == 0 || shard.image(|image| image.version()) < FOURTH_VERSION {
+    if disk == 0 {
         shard.lifecycle.fail(error.to_string());
         return shard.wake_writers();
     }

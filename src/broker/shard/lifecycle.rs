@@ -134,10 +134,4 @@ impl Shard {
         yield_now().await;
         self.mesh.stop();
     }
-
-    /// Waits until the cluster has finalized this version.
-    pub async fn reaches_version(&self, version: u8) {
-        let is_reached = || (self.image(|image| image.version()) >= version).then_some(());
-        self.lifecycle.watch_cluster(is_reached).await;
-    }
 }

@@ -23,7 +23,7 @@ fn with_file(lanes: u16, settings: &[(&str, &str)], limits: Limits) -> NodeView 
     let settings: ConfigMap = pairs
         .map(|(name, value)| ((*name).into(), (*value).into()))
         .collect();
-    let mut image = Image::default();
+    let mut image = Image::of_version(5);
     image.absorb(&Delta {
         after: image.index(),
         index: image.index().next(),

@@ -6,6 +6,7 @@ use super::*;
 use crate::commands::SuspectNode;
 use crate::eligible::{IN_SYNC_MIN, clear_outdated};
 use crate::tables::UncleanElection;
+use crate::test_cluster::close_poll;
 use crate::{ConfigScope, Delta, Endpoint, Limits, Member, NodeFile, Replica, availability};
 use streambus_settings::cluster::{MAINTENANCE, SLOW_DISK};
 use streambus_settings::layers::ConfigMap;
@@ -26,6 +27,7 @@ fn registration() -> Registration {
     Registration {
         lanes: 1,
         incarnation: STARTS.fetch_add(1, Ordering::Relaxed),
+        versions: crate::Versions::OWN,
         ..Registration::default()
     }
 }
@@ -40,7 +42,7 @@ fn whole(raft_id: u64) -> DataDirectory {
 
 /// Three nodes that serve, and a partition with a replica on each.
 fn cluster() -> Image {
-    let mut image = Image::default();
+    let mut image = Image::of_version(5);
     for node in [0, 1, 2].map(NodeId) {
         let registered = register(&image, node, whole(u64::from(node.0)), &registration()).unwrap();
         absorb(&mut image, registered);
@@ -180,7 +182,6 @@ fn a_replica_with_more_records_succeeds_its_leader() {
         (1, true, true, 0, vec![0, 1]),
     ] {
         let mut image = cluster();
-        absorb(&mut image, vec![Change::VersionFinalized { version: 2 }]);
         fence(&mut image, 2, true);
         fence(&mut image, 2, false);
         let named = (
@@ -204,7 +205,6 @@ fn a_replica_with_more_records_succeeds_its_leader() {
 #[test]
 fn suspects_leave_the_isr_but_for_the_last_one() {
     let mut image = cluster();
-    absorb(&mut image, vec![Change::VersionFinalized { version: 2 }]);
     for (node, in_sync) in [(0, vec![1, 2]), (2, vec![1]), (1, vec![1])] {
         let node = NodeId(node);
         let raft_id = 0;
@@ -216,7 +216,7 @@ fn suspects_leave_the_isr_but_for_the_last_one() {
 
 #[test]
 fn reports_of_its_last_start_do_not_bring_a_suspect_back() {
-    let mut cluster = crate::test_cluster::TestCluster::new(2, 3, &[]);
+    let mut cluster = crate::test_cluster::TestCluster::new(5, 3, &[]);
     cluster
         .create(crate::test_cluster::assigned(&[0, 1_000, 2_000]), &[])
         .unwrap();
@@ -230,27 +230,23 @@ fn reports_of_its_last_start_do_not_bring_a_suspect_back() {
 }
 
 #[test]
-fn the_epoch_of_an_unclean_election_is_kept_from_version_2_on() {
-    for (version, expected) in [(1, None), (2, Some(LeaderEpoch(3)))] {
-        let mut image = cluster();
-        absorb(&mut image, vec![Change::VersionFinalized { version }]);
-        for (node, is_fenced) in [(0, true), (1, true), (2, true), (0, false)] {
-            fence(&mut image, node, is_fenced);
-        }
-        let id = TOPIC;
-        let index = 0;
-        let election = reassignments::Election::Unclean;
-        decide(
-            &mut image,
-            &crate::Command::ElectLeader {
-                id,
-                index,
-                election,
-            },
-        );
-        assert_eq!(state(&image).0, 0);
-        assert_eq!(UncleanElection::of(&image, KEY), expected);
+fn the_epoch_of_an_unclean_election_is_kept() {
+    let mut image = cluster();
+    for (node, is_fenced) in [(0, true), (1, true), (2, true), (0, false)] {
+        fence(&mut image, node, is_fenced);
     }
+    let election = reassignments::Election::Unclean;
+    decide(
+        &mut image,
+        &crate::Command::ElectLeader {
+            id: TOPIC,
+            index: 0,
+            election,
+        },
+    );
+    close_poll(&mut image, KEY, NodeId(0));
+    assert_eq!(state(&image).0, 0);
+    assert_eq!(UncleanElection::of(&image, KEY), Some(LeaderEpoch(3)));
 }
 
 #[test]
@@ -271,7 +267,7 @@ fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
         assert!(!is_led(&image));
     }
     fence(&mut image, 0, false);
-    // Without a poll, the repaired replica comes last. So does its replacement.
+    // Neither the repaired replica nor its replacement counts as complete, so a poll decides.
     let mut replaced = image.clone();
     fence(&mut replaced, 2, true);
     let joining = crate::JoinRequest {
@@ -286,6 +282,8 @@ fn a_partition_whose_last_replica_was_repaired_waits_for_an_unclean_election() {
     for mut image in [image, replaced] {
         let elected = reassignments::elect(&image, KEY, reassignments::Election::Unclean).unwrap();
         absorb(&mut image, elected);
+        assert!(!is_led(&image));
+        close_poll(&mut image, KEY, NodeId(0));
         assert!(is_led(&image));
         assert_eq!(state(&image).3, [0]);
     }
@@ -396,6 +394,7 @@ fn an_incomplete_replica_leads_only_if_its_topic_allows_it() {
     fence(&mut image, 0, false);
     for (value, leader) in [("false", 2), ("true", 0)] {
         balance_with(&mut image, "unclean.leader.election.enable", value);
+        close_poll(&mut image, KEY, NodeId(0));
         assert_eq!((state(&image).0, state(&image).3), (leader, vec![leader]));
     }
 }

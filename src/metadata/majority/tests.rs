@@ -1,6 +1,6 @@
 use super::*;
 use crate::test_cluster::{KEY, TestCluster, assigned, map};
-use crate::{Alteration, Command, Election, THIRD_VERSION, snapshot};
+use crate::{Alteration, Command, Election, snapshot};
 
 const MAJORITY: (&str, &str) = (COMMIT_QUORUM, "majority");
 
@@ -18,7 +18,7 @@ impl TestCluster {
     }
 
     fn with_slack() -> TestCluster {
-        let mut cluster = TestCluster::new(FOURTH_VERSION, 3, &[]);
+        let mut cluster = TestCluster::new(5, 3, &[]);
         let layout = assigned(&[0, 1_000, 2_000]);
         cluster.create(layout, &[MAJORITY]).unwrap();
         cluster.set_slack(1);
@@ -29,13 +29,12 @@ impl TestCluster {
 #[test]
 fn the_setting_is_refused_where_it_cannot_hold() {
     let three = &[0, 1_000, 2_000][..];
-    for (version, brokers, other, words) in [
-        (THIRD_VERSION, three, "false", "cluster version 4"),
-        (FOURTH_VERSION, &[0, 1_000], "false", "not 2"),
-        (FOURTH_VERSION, &[0, 1, 1_000], "false", "needs 3 replicas"),
-        (FOURTH_VERSION, three, "true", "can't be combined"),
+    for (brokers, other, words) in [
+        (&[0, 1_000][..], "false", "not 2"),
+        (&[0, 1, 1_000], "false", "needs 3 replicas"),
+        (three, "true", "can't be combined"),
     ] {
-        let mut cluster = TestCluster::new(version, 2 + u16::from(brokers == three), &[]);
+        let mut cluster = TestCluster::new(5, 2 + u16::from(brokers == three), &[]);
         let created = cluster.create(assigned(brokers), &[MAJORITY, (WRITE_CACHING, other)]);
         let message = created.unwrap_err().message;
         assert!(message.contains(words), "{message}");
@@ -44,8 +43,8 @@ fn the_setting_is_refused_where_it_cannot_hold() {
     let message = cluster.reassign(&[0, 1_000]).unwrap_err().message;
     assert!(message.contains("needs 3 replicas"), "{message}");
     let internal = map(&[(INTERNAL_COMMIT_QUORUM, "majority")]);
-    assert!(check_brokers(&cluster.0, ConfigScope::Node(NodeId(0)), &internal).is_err());
-    assert!(check_brokers(&cluster.0, ConfigScope::Cluster, &internal).is_ok());
+    assert!(check_brokers(ConfigScope::Node(NodeId(0)), &internal).is_err());
+    assert!(check_brokers(ConfigScope::Cluster, &internal).is_ok());
 }
 
 #[test]

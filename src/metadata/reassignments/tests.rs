@@ -21,7 +21,7 @@ fn absorb(image: &mut Image, changes: Vec<Change>) {
 
 /// Four nodes with two lanes each, and a partition with replicas on these.
 fn cluster(name: &str, replicas: &[u16]) -> Image {
-    let mut image = Image::default();
+    let mut image = Image::of_version(5);
     let nodes = (0..4).map(|node| Change::NodeRegistered {
         node: NodeId(node),
         registration: Registration {
@@ -114,19 +114,6 @@ fn old_replicas_stay_until_the_new_ones_are_in_sync() {
     assert_eq!(start(&image, KEY, &to(&[1, 2])), Ok(Vec::new()));
 }
 
-/// The nodes start again with a release that knows these versions.
-fn install(image: &mut Image, nodes: std::ops::Range<u16>, newest: u8) {
-    let registered = nodes.map(|node| Change::NodeRegistered {
-        node: NodeId(node),
-        registration: Registration {
-            lanes: 2,
-            versions: crate::Versions { oldest: 1, newest },
-            ..Registration::default()
-        },
-    });
-    absorb(image, registered.collect());
-}
-
 #[test]
 fn a_reassignment_waits_only_for_added_replicas_and_the_minimum() {
     // The replicas are on nodes 0, 1 and 2. Each row: the target, min.insync.replicas, the ISR
@@ -144,7 +131,6 @@ fn a_reassignment_waits_only_for_added_replicas_and_the_minimum() {
         (&[2, 1, 0], "3", &[0], true),
     ] {
         let mut image = cluster("t", &[0, 1, 2]);
-        install(&mut image, 0..4, 2);
         let configs = ConfigMap::from([(IN_SYNC_MIN.to_owned(), least.to_owned())]);
         let id = TOPIC;
         absorb(&mut image, vec![Change::TopicConfigsSet { id, configs }]);
@@ -159,10 +145,9 @@ fn a_reassignment_waits_only_for_added_replicas_and_the_minimum() {
 }
 
 #[test]
-fn a_stricter_leader_or_an_older_node_makes_a_reassignment_wait() {
+fn a_stricter_leader_makes_a_reassignment_wait() {
     // Node 1 is behind, and node 3 replaces node 2.
     let mut image = cluster("t", &[0, 1, 2]);
-    install(&mut image, 0..4, 2);
     let started = start(&image, KEY, &to(&[0, 1, 3])).unwrap();
     absorb(&mut image, started);
     in_sync(&mut image, &[0, 2, 3]);
@@ -173,12 +158,6 @@ fn a_stricter_leader_or_an_older_node_makes_a_reassignment_wait() {
     };
     assert_eq!(unneeded(&image, 2), [NodeId(2)]);
     assert_eq!(unneeded(&image, 3), []);
-    install(&mut image, 1..2, 1);
-    assert_eq!(unneeded(&image, 2), []);
-    let node = NodeId(1);
-    let is_fenced = true;
-    absorb(&mut image, vec![Change::NodeFenced { node, is_fenced }]);
-    assert_eq!(unneeded(&image, 2), [NodeId(2)]);
 }
 
 #[test]
@@ -398,6 +377,7 @@ fn leaders_are_elected_on_request() {
         let elected = elect(&image, KEY, election).map_err(|refusal| refusal.code);
         let elected = elected.map(|changes| {
             absorb(&mut image, changes);
+            crate::test_cluster::close_poll(&mut image, KEY, NodeId(1));
             let (_, in_sync, (leader, _), _) = state(&image);
             (leader, in_sync)
         });

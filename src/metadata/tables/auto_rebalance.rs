@@ -4,10 +4,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
 
 use crate::derived::AsPlain;
-use crate::{
-    Change, Decide, Image, NodeFile, NodeId, Record, Refusal, Registration, SECOND_VERSION,
-    THIRD_VERSION,
-};
+use crate::{Change, Decide, Image, NodeFile, NodeId, Record, Refusal, Registration};
 
 /// The state of the automatic rebalance. There is at most one such record.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -32,12 +29,11 @@ impl Image {
         self.table::<AutoRebalance>().get(&())
     }
 
-    /// The change of the record that the `new` registration of a node causes, in a cluster of
-    /// `version`. A rebalance becomes due if the node is new, or has more usable lanes than before.
-    pub fn rebalance_for(&self, node: NodeId, new: &Registration, version: u8) -> Option<Change> {
-        let has_idle_cores =
-            |old: &Registration| version >= THIRD_VERSION && new.lanes.min(new.cores) > old.lanes;
-        if version < SECOND_VERSION || !self.registration(node).is_none_or(has_idle_cores) {
+    /// The change of the record that the `new` registration of a node causes. A rebalance becomes
+    /// due if the node is new, or has more usable lanes than before.
+    pub fn rebalance_for(&self, node: NodeId, new: &Registration) -> Option<Change> {
+        let has_idle_cores = |old: &Registration| new.lanes.min(new.cores) > old.lanes;
+        if !self.registration(node).is_none_or(has_idle_cores) {
             return None;
         }
         let before = self.auto_rebalance().cloned().unwrap_or_default();

@@ -267,7 +267,7 @@ mod tests {
     fn the_longest_log_that_extends_the_last_complete_one_leads() {
         // Each row: whether the logs of nodes 0 and 1 extend that of node 2, and who leads.
         for (extends, leader) in [([true, true], 0), ([false, true], 1), ([false, false], 2)] {
-            let mut cluster = TestCluster::new(3, 3, &[]);
+            let mut cluster = TestCluster::new(5, 3, &[]);
             cluster
                 .create(auto(3), &[("write.caching", "true")])
                 .unwrap();
@@ -311,7 +311,7 @@ mod tests {
 
     #[test]
     fn a_move_between_cores_does_not_end_the_wait() {
-        let mut cluster = TestCluster::new(3, 1, &[]);
+        let mut cluster = TestCluster::new(5, 1, &[]);
         cluster.create(auto(1), &[]).unwrap();
         cluster.reassign(&[1]).unwrap();
         cluster.fence(0, true);
@@ -330,14 +330,10 @@ mod tests {
     }
 
     #[test]
-    fn caching_needs_version_3_and_a_minimum_that_the_controller_knows() {
+    fn caching_needs_a_minimum_that_the_controller_knows() {
         let asked = [("write.caching", "true")];
-        let refusal = TestCluster::new(2, 3, &[])
-            .create(auto(3), &asked)
-            .unwrap_err();
-        assert!(refusal.message.contains("cluster version 3"), "{refusal}");
         for (of_file, caches) in [("1", false), ("2", true)] {
-            let mut cluster = TestCluster::new(3, 3, &[("min.insync.replicas", of_file)]);
+            let mut cluster = TestCluster::new(5, 3, &[("min.insync.replicas", of_file)]);
             cluster.create(auto(3), &asked).unwrap();
             assert_eq!(
                 cluster.0.may_cache(cluster.0.topic("t").unwrap(), 0),

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{Change, Image, NodeFile, NodeId, Record, SECOND_VERSION};
+use crate::{Change, Image, NodeFile, NodeId, Record};
 
 /// A node has asked to be fenced, and has not served since.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ pub(crate) fn follow_fence(
             .has_stopped(node)
             .then(|| Change::remove::<CleanStop>(node));
     }
-    let is_clean = sender.node == node && image.version() >= SECOND_VERSION;
+    let is_clean = sender.node == node;
     is_clean.then(|| Change::put(node, CleanStop { broker_epoch }))
 }
 
@@ -70,8 +70,8 @@ mod tests {
     #[test]
     fn only_a_node_that_fences_its_own_start_has_stopped() {
         // All commands come from node 0.
-        for (version, node, has_stopped) in [(2, 0, true), (2, 1, false), (1, 0, false)] {
-            let mut cluster = TestCluster::new(version, 2, &[]);
+        for (node, has_stopped) in [(0, true), (1, false)] {
+            let mut cluster = TestCluster::new(5, 2, &[]);
             cluster.fence(node, true);
             assert_eq!(cluster.0.has_stopped(NodeId(node)), has_stopped);
             cluster.fence(node, false);

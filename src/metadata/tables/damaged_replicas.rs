@@ -119,7 +119,7 @@ mod tests {
 
     #[test]
     fn a_damaged_replica_hands_over_and_stays_out_until_its_node_ends_the_record() {
-        let mut cluster = TestCluster::new(4, 3, &[]);
+        let mut cluster = TestCluster::new(5, 3, &[]);
         cluster.create(assigned(&[0, 1_000, 2_000]), &[]).unwrap();
         let replica = (KEY, NodeId(0));
         let report = |cluster: &mut TestCluster, ends| {

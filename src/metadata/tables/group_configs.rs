@@ -35,12 +35,9 @@ impl GroupConfigs {
         }
     }
 
-    /// The group whose settings a change replaces, in any cluster version.
+    /// The group whose settings a change replaces.
     pub fn changed_by(change: &Change) -> Option<&str> {
-        match change {
-            Change::GroupConfigsSet { group, .. } => Some(group),
-            _ => change.edit::<GroupConfigs>().map(|edit| &*edit.key),
-        }
+        change.edit::<GroupConfigs>().map(|edit| &*edit.key)
     }
 }
 

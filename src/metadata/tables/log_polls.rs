@@ -18,10 +18,7 @@ use streambus_settings::cluster::MAINTENANCE;
 
 use crate::derived::AsPlain;
 use crate::reassignments::{any_leader, elect_former};
-use crate::{
-    Change, Decide, FOURTH_VERSION, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal,
-    Replica,
-};
+use crate::{Change, Decide, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal, Replica};
 
 /// The last poll of a partition.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -207,10 +204,7 @@ pub(crate) fn elect(
         let poll = Change::put(key, LogPoll::new(&place));
         return Some(vec![Change::partition_changed(key, place), poll]);
     }
-    if planted::on("elect-uncleanly-without-a-poll")
-        || image.version() < FOURTH_VERSION
-        || place.is_complete_on(leader)
-    {
+    if planted::on("elect-uncleanly-without-a-poll") || place.is_complete_on(leader) {
         return Some(vec![led_by(key, place, leader)]);
     }
     Some(open_poll(image, key, place))

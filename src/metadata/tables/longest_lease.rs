@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use rkyv::{Archive, Deserialize, Serialize};
 
-use crate::{Change, Decide, Image, NodeFile, Record, Refusal, SECOND_VERSION};
+use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
 /// The length if there is no record. This is the default session timeout, so most clusters never
 /// write a record.
@@ -43,11 +43,11 @@ impl Decide for LongestLease {
 }
 
 impl Image {
-    /// The longest lease that a node may hold. `None` if the cluster's version does not record it.
-    pub fn longest_lease(&self) -> Option<Duration> {
+    /// The longest lease that a node may hold.
+    pub fn longest_lease(&self) -> Duration {
         let record = self.table::<LongestLease>().get(&KEY);
         let length_ms = record.map_or(UNRECORDED_MS, |record| record.length_ms);
-        (self.version() >= SECOND_VERSION).then(|| Duration::from_millis(length_ms))
+        Duration::from_millis(length_ms)
     }
 }
 

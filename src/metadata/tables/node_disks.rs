@@ -172,7 +172,6 @@ impl Image {
 pub(crate) fn check_cordoned(image: &Image, node: NodeId, list: &str) -> Result<(), Refusal> {
     let names = list.split(',').map(str::trim);
     for name in names.filter(|name| !name.is_empty()) {
-        image.require_version(crate::FOURTH_VERSION)?;
         let why = match image.disks(node) {
             None => "has reported no further data directory; if it has only one, put it into maintenance instead".to_owned(),
             Some(disks) if name == "*" || disks.position(name).is_some() => continue,

@@ -8,13 +8,12 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 
-use super::GroupConfigs;
 use crate::codec::Bytes;
 use crate::derived::{AsPlain, Golden};
 use crate::record::FIRST_TABLE_TYPE;
 use crate::{
-    Alteration, Change, Command, Decide, Delta, Edit, Image, Layout, Limits, MetadataIndex,
-    NodeFile, NodeId, Record, RecordError, Refusal, Registration, Versions, apply, snapshot,
+    Change, Command, Decide, Delta, Edit, Image, Layout, Limits, MetadataIndex, NodeFile, NodeId,
+    Record, RecordError, Refusal, Registration, Versions, apply, snapshot,
 };
 
 const ID: TopicId = TopicId([1; 16]);
@@ -87,9 +86,9 @@ fn absorb(image: &mut Image, changes: Vec<Change>) {
     });
 }
 
-/// An image with one node, which knows version 2.
+/// An image with one node.
 fn image_of(version: u8) -> Image {
-    let mut image = Image::default();
+    let mut image = Image::of_version(version);
     let registration = Registration {
         lanes: 1,
         versions: Versions::OWN,
@@ -100,7 +99,6 @@ fn image_of(version: u8) -> Image {
         &mut image,
         vec![Change::NodeRegistered { node, registration }],
     );
-    decide(&mut image, &Command::FinalizeVersion { version }).unwrap();
     image
 }
 
@@ -142,97 +140,44 @@ fn encoded(changes: &[Change]) -> Vec<u8> {
 }
 
 #[test]
-fn version_1_has_no_record_and_no_derived_command() {
-    let mut image = image_of(1);
+fn a_record_and_a_derived_command_wait_for_their_version() {
+    let mut image = image_of(5);
     let command = Command::from(WriteNote::sample());
-    let put = Change::put((ID, 0), note("early"));
-    let by_an_older_command = crate::versions::written(&image, vec![put.clone()]);
+    let put = [Change::put((ID, 0), note("early"))];
+    let by_an_older_command = crate::versions::check_formats(&image, &put);
     for refusal in [
         decide(&mut image, &command).unwrap_err(),
         by_an_older_command.unwrap_err(),
     ] {
         assert_eq!(refusal.code, ErrorCode::UnsupportedVersion);
-        let expected = "this needs cluster version 2: run streambus cluster upgrade finalize";
+        let expected = "this needs cluster version 6: run streambus cluster upgrade finalize";
         assert!(refusal.message.starts_with(expected), "{refusal}");
     }
-    let read = image.clone().restore(MetadataIndex(9), &encoded(&[put]));
+    let read = image.clone().restore(MetadataIndex(9), &encoded(&put));
     assert!(matches!(read, Err(RecordError::Misfit(_))), "{read:?}");
-    decide(&mut image, &Command::FinalizeVersion { version: 2 }).unwrap();
+    decide(&mut image, &Command::FinalizeVersion { version: 6 }).unwrap();
     decide(&mut image, &command).unwrap();
     assert_eq!(image.table::<Note>()[&(ID, 2)], note("short"));
 }
 
 #[test]
-fn the_validation_of_records_needs_version_2() {
-    let setting = vec![("key.schema.validation".to_owned(), Some("id".to_owned()))];
-    let create = |name: &str, id, configs| Command::CreateTopic {
-        name: name.to_owned(),
-        id,
-        layout: Layout::Auto {
-            partitions: 1,
-            replication_factor: 1,
-        },
-        configs,
-    };
+fn a_snapshot_before_the_migration_has_the_settings_of_groups_in_their_old_form() {
     let mut image = image_of(1);
-    decide(&mut image, &create("old", ID, Vec::new())).unwrap();
-    let commands = [
-        create("new", TopicId([2; 16]), setting.clone()),
-        Command::AlterTopicConfig {
-            topic: "old".to_owned(),
-            alteration: Alteration::Replace(setting),
-        },
-    ];
-    for command in &commands {
-        assert_eq!(
-            decide(&mut image, command).unwrap_err().code,
-            ErrorCode::UnsupportedVersion
-        );
-    }
-    decide(&mut image, &Command::FinalizeVersion { version: 2 }).unwrap();
-    for command in &commands {
-        decide(&mut image, command).unwrap();
-    }
-}
-
-#[test]
-fn settings_of_groups_have_the_form_of_the_cluster_version() {
-    // Proves it for the log, the snapshot and the difference, and that they outlast the upgrade.
-    let set = |group: &str, value: Option<&str>| {
-        let name = "consumer.session.timeout.ms".to_owned();
-        let setting = value.map(|value| (name, Some(value.to_owned())));
-        Command::AlterGroupConfig {
-            group: group.to_owned(),
-            alteration: Alteration::Replace(Vec::from_iter(setting)),
-        }
-    };
-    let mut image = image_of(1);
-    for (version, expected, other) in [(1, 9, FIRST_TABLE_TYPE), (2, FIRST_TABLE_TYPE, 9)] {
-        decide(&mut image, &Command::FinalizeVersion { version }).unwrap();
-        let before = image.clone();
-        let group = format!("group {version}");
-        for (name, value) in [
-            ("gone", Some("50000")),
-            ("gone", None),
-            (&*group, Some("50000")),
-        ] {
-            let changes = decide(&mut image, &set(name, value)).unwrap().changes;
-            assert_eq!(types(&encoded(&changes)), [expected].into());
-            assert_eq!(GroupConfigs::changed_by(&changes[0]), Some(name));
-        }
-        let missed = before.difference(&image).changes;
-        assert_eq!(types(&encoded(&missed)), [expected].into());
+    let setting = ("consumer.session.timeout.ms".to_owned(), "50000".to_owned());
+    let group = "readers".to_owned();
+    let configs = [setting].into();
+    absorb(&mut image, vec![Change::GroupConfigsSet { group, configs }]);
+    for (version, expected, other) in [(1, 9, FIRST_TABLE_TYPE), (5, FIRST_TABLE_TYPE, 9)] {
+        absorb(&mut image, vec![Change::VersionFinalized { version }]);
         let in_snapshot = types(&snapshot::pieces(&image).flatten().collect::<Vec<u8>>());
         assert!(in_snapshot.contains(&expected) && !in_snapshot.contains(&other));
+        assert_eq!(restored(&image).group_configs("readers").unwrap().len(), 1);
     }
-    let again = restored(&image);
-    let groups: Vec<&String> = again.groups_with_configs().map(|(id, _)| id).collect();
-    assert_eq!(groups, ["group 1", "group 2"]);
 }
 
 #[test]
 fn records_of_a_topic_end_with_it() {
-    let mut image = image_of(2);
+    let mut image = image_of(6);
     let create = Command::CreateTopic {
         name: "t".to_owned(),
         id: ID,
@@ -257,7 +202,7 @@ fn records_of_a_topic_end_with_it() {
 fn a_large_table_comes_in_pieces_and_an_index_follows_its_difference() {
     // Proves that a node which catches up by a snapshot loses a removed record, in its table and in
     // an index, and that the hash shows each record.
-    let mut image = image_of(2);
+    let mut image = image_of(6);
     let all = (0..100_000).map(|index| Change::put((ID, index), note("allowed")));
     absorb(&mut image, all.collect());
     let largest = snapshot::pieces(&image).map(|piece| piece.len()).max();

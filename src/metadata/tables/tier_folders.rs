@@ -12,16 +12,13 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::recovery::{InternalTopic, is_query_state};
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::tiering::{
-    self, CONFLICT_WINNER, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, READ_ONLY, SYSTEM_ENABLE, is_on,
+    self, COPY_DISABLE, DELETE_ON_DISABLE, ENABLE, READ_ONLY, SYSTEM_ENABLE, is_on,
 };
 use streambus_settings::topics::TopicSettings;
 
 use super::{SafeDefaults, TierHead, core_moves};
 use crate::derived::AsPlain;
-use crate::{
-    Change, ConfigScope, Decide, FIFTH_VERSION, FOURTH_VERSION, Image, NodeFile, Record, Refusal,
-    SIXTH_VERSION, places,
-};
+use crate::{Change, ConfigScope, Decide, Image, NodeFile, Record, Refusal, SIXTH_VERSION, places};
 
 /// The most folders that wait for their removal: 3 MB of a snapshot.
 const RETIRED_MAX: usize = 100_000;
@@ -168,9 +165,6 @@ fn check_tiering(
 ) -> Result<bool, Refusal> {
     let refused = |message: &str| Err(Refusal::new(ErrorCode::InvalidConfig, message));
     let was_tiered = image.tier_era(id).is_some();
-    if own.contains_key(CONFLICT_WINNER) {
-        image.require_version(FIFTH_VERSION)?;
-    }
     let settings = || defaults.resolve(&file.layers(image), own);
     if !is_on(own, ENABLE) {
         if was_tiered && image.may_need_store(id) && settings().cleanup_policy.compact {
@@ -190,7 +184,6 @@ fn check_tiering(
             "Tiered Storage functionality is disabled in the broker. Topic cannot be configured with remote log storage. Set tiering.url on each node.",
         );
     }
-    image.require_version(FOURTH_VERSION)?;
     if InternalTopic::named(name).is_some() || is_query_state(name) {
         return refused(
             "remote.storage.enable=true is refused for an internal topic: the cluster must work while the store is away",
@@ -211,9 +204,7 @@ fn check_tiering(
     // An invalid copy lag that an earlier version has stored must not block other changes.
     let stored = image.topic_by_id(id).filter(|_| was_tiered);
     let stored = stored.map(|it| image.resolve_topic(&file.layers(image), it));
-    if image.version() >= FIFTH_VERSION
-        && stored.is_none_or(|it| tiering::check_copy_lag(&it).is_ok())
-    {
+    if stored.is_none_or(|it| tiering::check_copy_lag(&it).is_ok()) {
         tiering::check_copy_lag(&settings)?;
     }
     Ok(true)
@@ -257,8 +248,7 @@ fn check_defaults(
                 tiering::check_retention(&settings, is_paused)
                     .err()
                     .map(|it| it.to_string()),
-                lag.filter(|_| image.version() >= FIFTH_VERSION)
-                    .map(|it| it.to_string()),
+                lag.map(|it| it.to_string()),
             ]
         };
         // Only a conflict that the new defaults cause is refused.

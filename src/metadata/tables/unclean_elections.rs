@@ -12,7 +12,7 @@ use streambus_proto::partition::PartitionKey;
 use crate::commands::DerivedCommand;
 use crate::derived::AsPlain;
 use crate::tables::AwaitedLogs;
-use crate::{Change, Command, Image, Record, SECOND_VERSION};
+use crate::{Change, Command, Image, Record};
 
 /// The election of a replica that may lack committed records, by topic and partition.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -44,7 +44,7 @@ impl UncleanElection {
         changes: Vec<Change>,
     ) -> Vec<Change> {
         // A leader names a successor outside the ISR only to keep committed records.
-        if image.version() < SECOND_VERSION || matches!(command, Command::ChangeInSync { .. }) {
+        if matches!(command, Command::ChangeInSync { .. }) {
             return changes;
         }
         let mut all = Vec::with_capacity(changes.len());

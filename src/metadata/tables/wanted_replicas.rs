@@ -8,13 +8,12 @@ use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
-use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_settings::topics::WANTED_REPLICAS;
 
 use super::safe_defaults;
 use crate::alteration::{Alteration, ConfigOp};
-use crate::{Change, Image, NodeFile, Record, Refusal, SECOND_VERSION};
+use crate::{Change, Image, NodeFile, Record};
 
 /// The replication factor of a topic, until each of its partitions has reached it.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -40,27 +39,12 @@ impl Image {
 }
 
 /// Stores the `factor` that a client has asked for, if only fewer replicas were `placed`.
-///
-/// # Errors
-/// If the cluster's version can't store the factor. The topic would silently keep too few replicas.
-pub(crate) fn store(
-    image: &Image,
-    id: TopicId,
-    factor: usize,
-    placed: usize,
-) -> Result<Option<Change>, Refusal> {
+pub(crate) fn store(image: &Image, id: TopicId, factor: usize, placed: usize) -> Option<Change> {
     if factor <= placed || image.wanted_replicas(id) >= Some(factor) {
-        return Ok(None);
+        return None;
     }
-    image.require_version(SECOND_VERSION).map_err(|too_early| {
-        let message = format!(
-            "Unable to replicate the partition {factor} time(s): each replica needs a node of its own; ask for {placed}, or keep the rest for nodes that join later, but {}",
-            too_early.message
-        );
-        Refusal::new(ErrorCode::InvalidReplicationFactor, message)
-    })?;
     let factor = u16::try_from(factor).unwrap_or(u16::MAX);
-    Ok(Some(Change::put(id, WantedReplicas { factor })))
+    Some(Change::put(id, WantedReplicas { factor }))
 }
 
 /// Whether a client asks a topic to stop waiting for more replicas. A reassignment to the present
@@ -104,6 +88,8 @@ pub(crate) fn follow_growth(image: &Image, file: &NodeFile, changes: &mut Vec<Ch
 
 #[cfg(test)]
 mod tests {
+    use streambus_proto::error_code::ErrorCode;
+
     use super::*;
     use crate::derived::Golden;
     use crate::test_cluster::{ID, TestCluster, auto};
@@ -124,14 +110,13 @@ mod tests {
     fn a_factor_up_to_the_listed_brokers_is_accepted() {
         // Two nodes show four brokers, and one of them is fenced. Each row: the cluster's version,
         // the factor, and the replicas with the stored factor or a part of the refusal.
-        for (version, factor, expected) in [
-            (2, 2, Ok((2, None))),
-            (2, 3, Ok((2, Some(3)))),
-            (2, 4, Ok((2, Some(4)))),
-            (2, 5, Err("only 4 broker(s) are registered")),
-            (1, 3, Err("upgrade finalize")),
+        for (factor, expected) in [
+            (2, Ok((2, None))),
+            (3, Ok((2, Some(3)))),
+            (4, Ok((2, Some(4)))),
+            (5, Err("only 4 broker(s) are registered")),
         ] {
-            let mut cluster = TestCluster::new(version, 2, &[]);
+            let mut cluster = TestCluster::new(5, 2, &[]);
             cluster.fence(1, true);
             match (cluster.create(auto(factor), &[]), expected) {
                 (Ok(()), Ok(expected)) => {
@@ -142,7 +127,7 @@ mod tests {
                     assert_eq!(refusal.code, ErrorCode::InvalidReplicationFactor);
                     assert!(refusal.message.contains(part), "{refusal}");
                 }
-                (outcome, _) => panic!("{version} {factor}: {outcome:?}"),
+                (outcome, _) => panic!("{factor}: {outcome:?}"),
             }
         }
     }
@@ -151,7 +136,7 @@ mod tests {
     fn a_topic_gets_its_replicas_as_nodes_join() {
         // Proves that added partitions grow too, that two replicas must be in sync only once there
         // are three, and that the factor is forgotten in the end.
-        let mut cluster = TestCluster::new(2, 2, &[]);
+        let mut cluster = TestCluster::new(5, 2, &[]);
         cluster.create(auto(4), &[]).unwrap();
         let more = Command::CreatePartitions {
             topic: "t".to_owned(),
@@ -186,7 +171,7 @@ mod tests {
                 value: value.map(str::to_owned),
             }]),
         };
-        let mut cluster = TestCluster::new(2, 2, &[]);
+        let mut cluster = TestCluster::new(5, 2, &[]);
         cluster.create(auto(3), &[]).unwrap();
         assert!(cluster.decide(&alter(ConfigOp::Set, Some("4"))).is_err());
         assert_eq!(cluster.0.wanted_replicas(ID), Some(3));
@@ -202,7 +187,7 @@ mod tests {
     #[test]
     fn a_plan_with_fewer_replicas_ends_the_growth() {
         for (plan, wanted) in [(&[1_000, 0][..], Some(3)), (&[0], None)] {
-            let mut cluster = TestCluster::new(2, 2, &[]);
+            let mut cluster = TestCluster::new(5, 2, &[]);
             cluster.create(auto(3), &[]).unwrap();
             cluster.reassign(plan).unwrap();
             assert_eq!(cluster.0.wanted_replicas(ID), wanted, "{plan:?}");

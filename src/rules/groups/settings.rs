@@ -52,10 +52,8 @@ pub struct GroupSettings {
     pub offsets_retention_check_interval: Duration,
     /// `group.share.*`
     pub share: ShareSettings,
-    /// `group.streams.*`. `None` before cluster version 5.
-    pub streams: Option<StreamsSettings>,
-    /// Whether the record of a classic group may mark silent members. It needs cluster version 5.
-    pub marks_silence: bool,
+    /// `group.streams.*`
+    pub streams: StreamsSettings,
 }
 
 /// The settings of a share group that concern its members.
@@ -196,8 +194,7 @@ impl Default for GroupSettings {
                 assignment_interval: Duration::from_secs(1),
                 max_size: 200,
             },
-            streams: Some(StreamsSettings::default()),
-            marks_silence: true,
+            streams: StreamsSettings::default(),
         }
     }
 }

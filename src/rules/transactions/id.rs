@@ -530,7 +530,7 @@ fn add_early(
         .chain(&*next)
         .chain(partitions);
     let fits = !turn.is_full && record_bytes(all) <= PARTITION_BYTES_MAX;
-    if turn.settings.adds_early && fits && !partitions.iter().all(|one| next.contains(one)) {
+    if fits && !partitions.iter().all(|one| next.contains(one)) {
         next.extend(partitions.iter().cloned());
         transaction.updated_ms = turn.moment.now_ms;
         turn.is_changed = true;

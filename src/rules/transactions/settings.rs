@@ -16,9 +16,6 @@ pub struct TransactionSettings {
     /// Not a setting of Kafka: how long a request waits for the markers of the previous transaction
     /// before it is answered with `CONCURRENT_TRANSACTIONS`.
     pub wait_max: Duration,
-    /// Whether the partitions of the next transaction are stored while markers are being written.
-    /// Such records need cluster version 4.
-    pub adds_early: bool,
 }
 
 impl Default for TransactionSettings {
@@ -28,7 +25,6 @@ impl Default for TransactionSettings {
             id_expiration: Duration::from_hours(7 * 24),
             id_expiration_check_interval: Duration::from_hours(1),
             wait_max: Duration::from_secs(1),
-            adds_early: false,
         }
     }
 }

@@ -486,12 +486,9 @@ fn build_report(
             }
         }
         if is_failover && is_schemas_topic(&topic.name) {
-            let skips_ids = client.cluster_version()? >= Some(3);
-            report.notes.extend(
-                switches
-                    .iter()
-                    .filter_map(|one| lost_schemas_note(one, skips_ids)),
-            );
+            report
+                .notes
+                .extend(switches.iter().filter_map(lost_schemas_note));
         }
         report.partitions.extend(switches);
     }
@@ -513,21 +510,15 @@ fn build_report(
     Ok(report)
 }
 
-/// A warning if a schemas topic may lack records after a failover. `skips_ids` says whether the
-/// registry avoids the ids that the source may have assigned.
-fn lost_schemas_note(switch: &PartitionSwitch, skips_ids: bool) -> Option<String> {
+/// A warning if a schemas topic may lack records after a failover.
+fn lost_schemas_note(switch: &PartitionSwitch) -> Option<String> {
     let lacks = match switch.source_end {
         Some(end) if end > switch.offset => "lacks",
-        Some(_) if skips_ids => return None,
-        _ => "may lack",
-    };
-    let consequence = if skips_ids {
-        "records that name its newest schemas cannot be decoded until you import those"
-    } else {
-        "its newest ids are given again, and records decode to wrong values, unless `streambus cluster upgrade finalize` comes before the next change of schemas"
+        Some(_) => return None,
+        None => "may lack",
     };
     Some(format!(
-        "{} {lacks} records of the source: {consequence}",
+        "{} {lacks} records of the source: records that name its newest schemas cannot be decoded until you import those",
         switch.topic
     ))
 }

@@ -70,8 +70,6 @@ struct LinkFollower {
     missing_since: BTreeMap<String, Instant>,
     /// Whether the source had topics to create in this round.
     has_new_topics: bool,
-    /// Whether the status may have the fields of cluster version 4.
-    has_fourth_version: bool,
     /// Whether the cluster has version 6, from which on a failover can rewind to a cut.
     has_sixth_version: bool,
     cuts: cuts::Cuts,
@@ -187,7 +185,6 @@ impl LinkFollower {
             lag_targets: BTreeMap::new(),
             missing_since: BTreeMap::new(),
             has_new_topics: false,
-            has_fourth_version: false,
             has_sixth_version: false,
             cuts: cuts::Cuts::default(),
             log_starts: fronts::LogStarts::default(),
@@ -240,7 +237,6 @@ impl LinkFollower {
         self.record_stop_reasons(&mirrors);
         if !self.has_sixth_version {
             let version = self.local.client()?.cluster_version()?;
-            self.has_fourth_version = version >= Some(4);
             self.has_sixth_version = version >= Some(6);
         }
         let view = self.fetch_source_metadata(&mirrors);
@@ -339,7 +335,7 @@ impl LinkFollower {
         view.topics
             .sort_unstable_by(|one, other| one.name.cmp(&other.name));
         let has_changed = self.follow_topics(&view, mirrors, is_paused)?;
-        if let Some(id) = view.cluster_id.clone().filter(|_| self.has_fourth_version) {
+        if let Some(id) = view.cluster_id.clone() {
             self.status.source = Some((self.link.settings.source.clone(), id));
         }
         self.note_hidden_schemas(&view)?;

@@ -47,19 +47,6 @@ pub fn put(client: &mut Client, name: &str, spec: &LinkSpec, dry_run: bool) -> R
         .as_ref()
         .map(|it| encode_secret(&spec.settings, it))
         .transpose()?;
-    if spec.settings.deletions || !spec.settings.tenants.is_empty() {
-        require_version(client, 3, "a link with tenants or deletions")?;
-    }
-    if spec
-        .security
-        .as_ref()
-        .is_some_and(|it| it.keytab_base64.is_some())
-    {
-        require_version(client, 4, "a link with Kerberos")?;
-    }
-    if spec.settings.all_acls {
-        require_version(client, 4, "a link with all ACLs")?;
-    }
     if spec.settings.schema_context_override().is_some() {
         require_version(client, 6, "a link with a context for schemas")?;
     }
@@ -290,8 +277,6 @@ pub fn begin_job(
     }
     if is_promotion {
         check_promotion(name, &running_link_options(&mirrors, name)?, &topics)?;
-    } else if ending.is_some() {
-        require_version(client, 3, "a comparison after a switch")?;
     }
     edit_link_options(client, name, |options, revision| {
         let topics = request.topics.map(str::to_owned);

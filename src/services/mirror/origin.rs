@@ -103,7 +103,7 @@ async fn foreign_copies(
     } = local_mirrors(client, None, false).await?;
     topics.retain(|it| tenant_of(&it.name) == tenant_of(name) && !it.source.cluster.is_empty());
     let mut copies = ForeignCopies::default();
-    if topics.is_empty() || Box::pin(client.cluster_version()).await? < Some(3) {
+    if topics.is_empty() {
         return Ok(copies);
     }
     if let Some(own) = local_mirrors(client, Some(&[name]), true)

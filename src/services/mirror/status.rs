@@ -46,7 +46,7 @@ pub(crate) struct LinkStatus {
     /// The groups that may have written records which the mirror lacks, each with the time when its
     /// offsets were last copied.
     pub(crate) groups_ahead: BTreeMap<String, i64>,
-    /// The source's address and its cluster id, stored as a JSON array. From cluster version 4 on.
+    /// The source's address and its cluster id, stored as a JSON array.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(crate) source: Option<(String, String)>,
     /// The last whole cut. Both clusters need version 6 for one.
@@ -88,7 +88,7 @@ pub(crate) struct TopicStatus {
     pub(crate) awaited: BTreeSet<i32>,
     /// Why the topic has stopped. A switch removes the reason from the metadata.
     pub(crate) stop: Option<String>,
-    /// The partitions that have never caught up. The fields from here on need cluster version 4.
+    /// The partitions that have never caught up.
     #[serde(skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) first_copies: BTreeSet<i32>,
     /// The offsets that first copies have skipped.

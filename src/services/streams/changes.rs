@@ -9,8 +9,8 @@ use tokio::time::{Instant, sleep};
 
 use crate::calls::{QueryAction, QueryChange};
 use crate::catalogue::{Decision, Stored};
-use crate::create::{STATE_BYTES, cluster_version, within};
-use crate::definition::{Definition, OWNERSHIP_VERSION, key};
+use crate::create::{STATE_BYTES, within};
+use crate::definition::{Definition, key};
 use crate::error::{RefusalKind, Result};
 use crate::lost_topics::LostTopic;
 use crate::owner::Owner;
@@ -89,15 +89,11 @@ async fn checked(
     let is_by_operator = query.owner.tenant != visitor.who.tenant;
     Ok(match *action {
         QueryAction::Pause if is_by_operator => {
-            let binds_tenant = cluster_version(&mut visitor.client).await? >= OWNERSHIP_VERSION;
-            if !binds_tenant {
-                notes.push(format!("its tenant can resume it; preventing that needs cluster version {OWNERSHIP_VERSION}"));
-            }
             // A tenant may have a user of the operator's name.
             let reason = "an operator of the cluster paused it".to_owned();
             QueryEdit::Pause {
                 reason,
-                binds_tenant,
+                binds_tenant: true,
             }
         }
         QueryAction::Pause => QueryEdit::Pause {

@@ -276,12 +276,7 @@ fn sink_of(plan: &Outline) -> Result<&str> {
 /// The newest plan that every node can run.
 pub(crate) async fn plan_version(visitor: &mut Visitor) -> Result<u32> {
     match cluster_version(&mut visitor.client).await? {
-        // Nodes of the first version would let any client write the catalogue.
-        ..2 => Err(RefusalKind::Conflict
-            .because("stored queries need cluster version 2; see `streambus cluster upgrade`")),
-        2 => Ok(1),
-        3 => Ok(2),
-        4..STRICT_VERSION => Ok(3),
+        ..STRICT_VERSION => Ok(3),
         _ => Ok(PLAN_VERSION),
     }
 }

@@ -12,8 +12,6 @@ use crate::outline::Outline;
 use crate::owner::Owner;
 
 pub(crate) const FORMAT: u32 = 1;
-/// The first cluster version that records who has paused a query, and how its owner logs in.
-pub(crate) const OWNERSHIP_VERSION: i16 = 3;
 /// The first cluster version whose queries have plan version 4, and may have `optional_fields`.
 pub(crate) const STRICT_VERSION: i16 = 6;
 /// Ends the reason of a pause for good. The record has no field for that, so these words are part

@@ -19,8 +19,8 @@ use streambus_settings::security::USER_BYTES_MAX;
 use tokio::time::timeout;
 
 use crate::catalogue::{Decision, Stored};
-use crate::create::{check_rights, cluster_version};
-use crate::definition::{Definition, OWNERSHIP_VERSION, key};
+use crate::create::check_rights;
+use crate::definition::{Definition, key};
 use crate::error::{RefusalKind, Result};
 use crate::owner::Owner;
 use crate::rights::{ADMIN, SUPER_USER, Visitor};
@@ -65,12 +65,12 @@ async fn has_password(client: &mut AsyncClient, owner: &Owner) -> Result<bool> {
 /// The value of [`Definition::owner_has_password`] for this owner.
 pub(crate) async fn password_mark(service: &Service, owner: &Owner) -> Result<bool> {
     let client = &mut service.itself.connect().await?;
-    Ok(has_password(client, owner).await? && cluster_version(client).await? >= OWNERSHIP_VERSION)
+    has_password(client, owner).await
 }
 
 /// Whether its owner has had a password, and has none now.
 pub(crate) async fn has_lost_owner(service: &Service, query: &Definition) -> Result<bool> {
-    // In cluster version 2, only the reason of its pause records that.
+    // In a query that release 0.2 has paused, only the reason records that.
     let had_password = query.owner_has_password || query.paused == Some(owner_is_deleted(query));
     Ok(had_password && !has_password(&mut service.itself.connect().await?, &query.owner).await?)
 }
@@ -198,10 +198,9 @@ impl OwnerWatch {
             }
         }
         self.had_password = seen;
-        if !unmarked.is_empty() && cluster_version(&mut client).await? >= OWNERSHIP_VERSION {
-            for query in unmarked {
-                mark(service, query).await?;
-            }
+
+        for query in unmarked {
+            mark(service, query).await?;
         }
         self.client = Some(client);
         Ok(())

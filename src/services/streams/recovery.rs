@@ -113,7 +113,7 @@ pub fn export(client: &mut Client) -> Result<Vec<ExportedQuery>> {
     }
 }
 
-/// Stops the tasks of a query for half a minute, or lets them go on. It needs cluster version 3.
+/// Stops the tasks of a query for half a minute, or lets them go on.
 ///
 /// # Errors
 /// If the caller is no operator.
@@ -262,7 +262,7 @@ async fn imported(
     let query = Definition::read(definition.to_string().as_bytes());
     let mut query =
         query.ok_or_else(|| RefusalKind::Invalid.because("it is of a later release"))?;
-    if query.plan_version > 2 && query.plan_version > plan_version(visitor).await? {
+    if query.plan_version > plan_version(visitor).await? {
         return Err(RefusalKind::Conflict.because(format!(
             "its plan version {} needs a later cluster version; see `streambus cluster upgrade`",
             query.plan_version

@@ -99,7 +99,7 @@ const DIFFERENT: &[(&str, &str)] = &[
     ("group.consumer.min.heartbeat.interval.ms", "200"),
     // Producers wait this long for a replica that hangs.
     ("replica.lag.time.max.ms", "10000"),
-    // Share groups and streams groups need only their cluster version.
+    // Share groups and streams groups are always on.
     ("group.coordinator.rebalance.protocols", "classic,consumer"),
     // Kafka has no default, and shows the first assignor of the broker.
     ("streams.assignor.name", "sticky"),

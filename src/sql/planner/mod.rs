@@ -225,8 +225,7 @@ fn require_typed(at: Location, what: &str) -> Planned<()> {
     refuse(
         at,
         format!(
-            "{what} needs plan version 2, which new queries get from cluster \
-             version 3 on; see `streambus cluster upgrade`"
+            "{what} needs plan version 2, which this query lacks; delete it, and create it again"
         ),
     )
 }

@@ -294,7 +294,7 @@ fn a_query_of_the_first_version_keeps_its_keys_and_its_defaults() {
             crate::compile_here(new, 1)
                 .unwrap_err()
                 .message
-                .contains("cluster version 3")
+                .contains("needs plan version 2")
         );
     }
 }

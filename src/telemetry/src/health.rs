@@ -28,7 +28,7 @@ pub enum State {
     Draining = 3,
     /// No controller answers, so it refuses records for partitions with other replicas.
     CutOff = 4,
-    /// Has no metadata yet, and waits for its seeds or for their controller.
+    /// Has no metadata yet, or must migrate them, and waits for its seeds or for their controller.
     AwaitingSeeds = 5,
     /// Has read its disk, and waits until a controller accepts it.
     AwaitingController = 6,

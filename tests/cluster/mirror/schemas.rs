@@ -1,7 +1,5 @@
 //! Copied records name the schemas of another registry.
 
-use streambus_harness::skips::skip;
-
 use super::*;
 
 const ABOVE_ACLS: &str = "security.authorize=true security.super_users=User:ANONYMOUS";
@@ -417,33 +415,4 @@ fn each_side_of_a_join_has_its_own_context_whatever_the_rights() {
         let ran = good(side.broker().core, &["sql", "--format=json", sql], b"");
         assert_eq!(ran.out, "{\"a\":1,\"b\":1}\n", "{ran:?}");
     }
-}
-
-#[test]
-fn in_a_cluster_of_the_second_release_a_recovery_warns_and_writes_no_skip() {
-    let Some(released) = std::env::var_os("STREAMBUS_SECOND_RELEASED_BINARY") else {
-        return skip("STREAMBUS_SECOND_RELEASED_BINARY is not set");
-    };
-    let old = typed_source("");
-    let site = Site::new(PROGRAM);
-    // A node without seeds finalizes by itself.
-    let peers = site.addresses(0).peers;
-    let settings: &str = format!("cluster.address={peers} cluster.seeds={peers}").leak();
-    let mut new = Side {
-        node: Some(site.launch(0, site.node_command(Some(released.as_ref()), 0, settings))),
-        port: site.addresses(0).node.port(),
-        site,
-        settings,
-    };
-    new.good("topic create founded");
-    new.restart(settings);
-    let place = old.path("backups").display().to_string();
-    old.good(&format!("backup create --to {place}"));
-    let restore = new.good(&format!("backup restore --from {place} --dry-run"));
-    new.link("dr", &old, "");
-    new.await_records("_schemas", &old);
-    for ran in [restore, new.good("mirror failover dr")] {
-        assert!(ran.errors.contains("upgrade finalize"), "{ran:?}");
-    }
-    assert_eq!(new.register("t-value", "b"), 2);
 }

@@ -2,12 +2,15 @@
 //!
 //! The commands are those of that release too, as an operator's scripts would be.
 
+use std::process::Command;
+
 use serde_json::{Value, json};
 use streambus_harness::bed::{Bed, RECOVERY_TIME_MAX, TENANT, User};
 use streambus_harness::process::within;
 use streambus_harness::site::Site;
 
 use super::*;
+use crate::cli::CommandOutput;
 use crate::process::Broker;
 
 /// A lost state starts its sum anew, and a record that is read twice adds too much.
@@ -27,7 +30,6 @@ impl BedWithServices {
         let source = far.start(0, "node.cores=1");
         let admin = bed.admin();
         let tenant = bed.tenant();
-        // Release 0.2.0 stores no GROUP BY for a tenant whose retention is limited.
         admin.good(&format!("tenant update {TENANT} --retention-ms=-1"));
         tenant.good("topic create steps");
         far.good(&format!("topic create steps -b {}", source.node));
@@ -89,26 +91,27 @@ fn totals(user: &User<'_>) -> Vec<Value> {
         .collect()
 }
 
-impl Upgraded for BedWithServices {
-    fn node_command(&self, node: usize, program: &Path) -> Command {
+impl BedWithServices {
+    pub(super) fn node_command(&self, node: usize, program: &Path) -> Command {
         self.bed.node_command(Some(program), node, "")
     }
 
-    fn start(&mut self, node: usize, program: &Path) {
+    /// Returns once the cluster is healthy, and all its services work.
+    pub(super) fn start(&mut self, node: usize, program: &Path) {
         self.bed.launch(node, self.node_command(node, program));
         self.bed.await_health();
         self.step(node);
     }
 
-    fn stop(&mut self, node: usize) {
+    pub(super) fn stop(&mut self, node: usize) {
         self.bed.stop(node);
     }
 
-    fn client(&self) -> Client {
+    pub(super) fn client(&self) -> Client {
         self.bed.admin().client()
     }
 
-    fn run(&self, line: &str) -> CommandOutput {
+    pub(super) fn run(&self, line: &str) -> CommandOutput {
         self.bed.admin().run(line)
     }
 }

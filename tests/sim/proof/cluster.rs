@@ -484,21 +484,20 @@ async fn upgrade(rig: Rc<Rig>) {
     };
     let last = &rig.others[1];
     for node in rig.nodes() {
-        assert_eq!(rig.install(node, 1, 2).await, Ok(()));
+        assert_eq!(rig.install(node, 5, 6).await, Ok(()));
     }
-    says(rig.install(last, 2, 3).await.err(), "a release in between");
-    assert_eq!(rig.install(last, 1, 1).await, Ok(()), "it can go back");
-    says(rig.finalize(2).await, "node 2 knows only version 1");
-    assert_eq!(rig.install(last, 1, 2).await, Ok(()));
+    assert_eq!(rig.install(last, 1, 5).await, Ok(()), "it can go back");
+    says(rig.finalize(6).await, "node 2 knows versions 1 to 5");
+    assert_eq!(rig.install(last, 5, 6).await, Ok(()));
     // It learns of the new version only from the controller.
     assert!(last.stop().await);
-    assert_eq!(rig.finalize(2).await, None);
-    says(rig.finalize(1).await, "can't go back");
-    says(rig.install(last, 1, 1).await.err(), "start a later release");
+    assert_eq!(rig.finalize(6).await, None);
+    says(rig.finalize(5).await, "can't go back");
+    says(rig.install(last, 1, 5).await.err(), "start a later release");
     last.configure(|config| "/other".clone_into(&mut config.data.dir));
-    says(rig.install(last, 1, 1).await.err(), "start a later release");
-    says(rig.install(last, 3, 4).await.err(), "one release at a time");
-    assert_eq!(rig.install(last, 2, 3).await, Ok(()));
+    says(rig.install(last, 1, 5).await.err(), "start a later release");
+    says(rig.install(last, 7, 8).await.err(), "stop all nodes");
+    assert_eq!(rig.install(last, 6, 7).await, Ok(()));
     rig.verify().await;
     rig.same_metadata();
 }
@@ -506,7 +505,7 @@ async fn upgrade(rig: Rc<Rig>) {
 #[test]
 fn nodes_of_two_releases_work_together_until_the_upgrade_is_finalized() {
     for seed in 0..3 {
-        of_releases(seed, [1; 3], upgrade);
+        of_releases(seed, [5; 3], upgrade);
     }
 }
 

@@ -17,7 +17,7 @@ use streambus_shards::{sleep, wall_ms};
 use streambus_tests::client::{Client, ToWrite, Transactional};
 use streambus_tests::history::Value;
 
-use crate::rig::{Rig, TOPIC, clustered_with, of_releases};
+use crate::rig::{Rig, TOPIC, clustered_with};
 
 /// Longer than a failover.
 const SETTLED: Duration = Duration::from_secs(15);
@@ -240,14 +240,6 @@ async fn no_setting_reuses_offsets(rig: Rc<Rig>) {
     assert!(rig.offer("at0", None).await.is_err());
 }
 
-fn the_setting_needs_version_5() {
-    for (newest, is_taken) in [([5, 4, 5], false), ([5, 5, 5], true)] {
-        of_releases(0, newest, async move |rig: Rc<Rig>| {
-            assert_eq!(rig.accepts((APPEND_CONDITIONS, "optional")).await, is_taken);
-        });
-    }
-}
-
 /// Declares a test of each scenario, and one that it fails with its bug.
 macro_rules! rules {
     ($($name:ident: $bug:literal in $run:expr;)+) => {$(
@@ -279,5 +271,4 @@ rules! {
     transactions: "conditions-in-transactions" in conditional(a_transaction_takes_no_offset);
     producers: "next-without-a-producer" in conditional(next_needs_a_producer);
     settings: "conditions-with-reused-offsets" in conditional(no_setting_reuses_offsets);
-    versions: "conditions-at-any-version" in the_setting_needs_version_5();
 }

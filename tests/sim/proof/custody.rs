@@ -94,7 +94,7 @@ async fn the_source_is_lost(rig: Rc<Rig>) {
 
 #[test]
 fn a_drained_disk_that_returns_has_the_last_copy_for_an_election() {
-    for version in [4, 5, 6] {
+    for version in [5, 6] {
         while_a_failed_disk_is_drained(version, the_source_is_lost);
     }
 }

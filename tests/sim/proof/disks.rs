@@ -16,7 +16,7 @@ use streambus_tests::client::{Client, ClientConfig};
 use streambus_tests::cluster::{DATA_DIR, NODE_PORT, Node};
 
 use crate::cluster::draw;
-use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, of_releases, one_lane, rigged, run_rig};
+use crate::rig::{PARTITIONS, Rig, TOPIC, clustered, one_lane, rigged, run_rig};
 
 pub(crate) const SECOND: &str = "/second";
 
@@ -287,20 +287,14 @@ fn a_lane_that_goes_on_using_a_failed_disk_is_found() {
 }
 
 #[test]
-fn the_disk_of_the_metadata_stops_the_node_and_so_does_any_before_finalize() {
-    for (version, disk) in [(4, DATA_DIR), (3, SECOND)] {
-        let nodes = move |world: &World| {
-            let nodes = with_two_disks(vec![Node::new(world, one_lane, 0)]);
-            nodes[0].install(1, version);
-            nodes
-        };
-        run_rig(0, nodes, 1, Vec::new(), move |rig| async move {
-            rig.write(30).await;
-            rig.world.disk(rig.node.host()).fail_syncs(disk, 1);
-            rig.produce(30, 1_000).await;
-            assert!(rig.halted().await.unwrap().contains("storage failed"));
-        });
-    }
+fn the_disk_of_the_metadata_stops_the_node() {
+    let nodes = |world: &World| with_two_disks(vec![Node::new(world, one_lane, 0)]);
+    run_rig(0, nodes, 1, Vec::new(), |rig| async move {
+        rig.write(30).await;
+        rig.world.disk(rig.node.host()).fail_syncs(DATA_DIR, 1);
+        rig.produce(30, 1_000).await;
+        assert!(rig.halted().await.unwrap().contains("storage failed"));
+    });
 }
 
 #[test]
@@ -430,16 +424,6 @@ fn a_copy_leaves_room_for_the_replicas_of_its_disk() {
         assert_eq!(rig.node.health().unwrap().troubles().low_space, None);
         rig.write(30).await;
         assert!(!rig.disks().await[0].1.is_empty());
-    });
-}
-
-#[test]
-fn a_second_disk_needs_cluster_version_3() {
-    of_releases(0, [2; 3], |rig| async move {
-        assert!(rig.node.stop().await);
-        rig.node.configure(two_disks);
-        let said = rig.restart().await.unwrap_err();
-        assert!(said.contains("needs cluster version 3"), "{said}");
     });
 }
 

@@ -42,7 +42,11 @@ async fn core() -> Rc<Shard> {
     };
     Shard::new(
         mesh_seeds(1).remove(0).grow(),
-        NodeView::new(Image::default(), identity, file),
+        NodeView::new(
+            Image::of_version(streambus_metadata::FIFTH_VERSION),
+            identity,
+            file,
+        ),
         vec![opened],
         Some(Rc::default()),
         Rc::new(CoreMetrics::new(&Registry::new(), 0, 1)),

@@ -22,6 +22,7 @@ mod large_topic;
 mod late_writes;
 mod links;
 mod majority;
+mod migration;
 mod mirror;
 mod node;
 mod operators;

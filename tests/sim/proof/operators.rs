@@ -184,7 +184,7 @@ fn timeouts_change_node_by_node() {
 
 impl Rig {
     /// Stops a node, and does what `streambus storage recover-quorum --yes` does.
-    async fn recover_quorum(&self, node: &Node) -> Result<(), String> {
+    pub(crate) async fn recover_quorum(&self, node: &Node) -> Result<(), String> {
         node.kill(Kill::Power);
         self.world.boot(node.host());
         let config = node.config();

@@ -140,7 +140,7 @@ fn a_restored_node_removes_no_records_after_all_were_killed() {
     for (seed, taken) in (0..4).zip([Taken::Running, Taken::Stopped].repeat(2)) {
         clustered_with(seed, 3, needing("2"), move |rig| all_are_killed(rig, taken));
         // This much holds before the upgrade is finalized.
-        of_releases(seed, [1; 3], move |rig| all_are_killed(rig, taken));
+        of_releases(seed, [5; 3], move |rig| all_are_killed(rig, taken));
     }
 }
 
@@ -392,7 +392,7 @@ fn put_back(rig: &Rig, backups: &[Backup]) {
     }
 }
 
-async fn newest_is_late(rig: Rc<Rig>, version: u8) {
+async fn newest_is_late(rig: Rc<Rig>) {
     let backups = restore_all(&rig).await;
     rig.nth(0).start();
     rig.nth(1).start();
@@ -413,17 +413,13 @@ async fn newest_is_late(rig: Rc<Rig>, version: u8) {
     put_back(&rig, &backups[..2]);
     rig.start_all();
     rig.all_serve().await;
-    // The newest copy is outside the ISRs, because its node had stopped. Version 1 can't trust it.
-    if version > 1 {
-        rig.all_is_well(3).await;
-    }
+    rig.all_is_well(3).await;
 }
 
 #[test]
 fn the_newest_of_three_backups_refuses_a_cluster_that_began_without_it() {
     for seed in 0..3 {
-        clustered_with(seed, 3, needing("2"), |rig| newest_is_late(rig, 2));
-        of_releases(seed, [1; 3], |rig| newest_is_late(rig, 1));
+        clustered_with(seed, 3, needing("2"), newest_is_late);
     }
 }
 

@@ -4,7 +4,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
-use streambus_shards::{Stream, sleep};
+use streambus_shards::sleep;
 use streambus_tests::FIRST_CLUSTER_SEED;
 use streambus_tests::checkers::Rule;
 use streambus_tests::cluster::Node;
@@ -13,24 +13,13 @@ use streambus_tests::run::{hide_planned_panics, run_seed};
 use crate::rig::{Rig, clustered, of_releases, rigged};
 
 impl Rig {
-    /// Whether the cluster has left version 1. Asking for that version again changes nothing.
-    async fn is_past_version_1(&self) -> bool {
-        let refusal = self.finalize(1).await;
-        refusal.is_some_and(|text| text.contains("can't go back to 1"))
-    }
-
-    /// How many of the ports that the system has chosen for the nodes accept a connection.
-    async fn open_chosen_ports(&self) -> usize {
-        let mut open = 0;
-        for node in self.nodes() {
-            // The simulated system gives out ports in order, from this one on.
-            for port in 32_768..33_000 {
-                let address = node.bootstrap(port);
-                let connecting = async move { Stream::connect(address).await.is_ok() };
-                open += usize::from(self.on_client(connecting).await);
-            }
-        }
-        open
+    /// The cluster's version, from the refusal of a lower one.
+    pub(crate) async fn version(&self) -> u8 {
+        let refusal = self.finalize(1).await.unwrap();
+        let (_, rest) = refusal
+            .split_once("has finalized version ")
+            .expect(&refusal);
+        rest[..1].parse().unwrap()
     }
 
     pub(crate) async fn configure_groups(&self, groups: Vec<String>, is_set: bool) {
@@ -49,28 +38,28 @@ impl Rig {
 #[test]
 fn a_cluster_begins_with_the_newest_version_that_all_founders_know() {
     for (newest, expected) in [
-        ([2, 2, 2], true),
-        ([1, 2, 2], false),
-        ([2, 2, 1], false),
-        ([2, 3, 3], true),
+        ([6, 6, 6], 6),
+        ([5, 6, 6], 5),
+        ([6, 6, 5], 5),
+        ([6, 7, 7], 6),
     ] {
-        let is_past = of_releases(0, newest, async |rig: Rc<Rig>| {
+        let version = of_releases(0, newest, async |rig: Rc<Rig>| {
             assert_eq!(rig.produce(30, 30_000).await, 30);
             rig.same_metadata();
-            rig.is_past_version_1().await
+            rig.version().await
         });
-        assert_eq!(is_past, expected, "{newest:?}");
+        assert_eq!(version, expected, "{newest:?}");
     }
 }
 
 #[test]
 fn a_new_node_leaves_an_old_cluster_at_its_version() {
-    of_releases(0, [1; 3], async |rig: Rc<Rig>| {
+    of_releases(0, [5; 3], async |rig: Rc<Rig>| {
         let last = &rig.others[1];
         last.configure(|config| "/other".clone_into(&mut config.data.dir));
-        assert_eq!(rig.install(last, 1, 2).await, Ok(()), "it joins");
-        assert!(!rig.is_past_version_1().await);
-        assert_eq!(rig.install(last, 1, 1).await, Ok(()), "it can go back");
+        assert_eq!(rig.install(last, 5, 6).await, Ok(()), "it joins");
+        assert_eq!(rig.version().await, 5);
+        assert_eq!(rig.install(last, 1, 5).await, Ok(()), "it can go back");
         rig.verify().await;
         rig.same_metadata();
     });
@@ -78,31 +67,7 @@ fn a_new_node_leaves_an_old_cluster_at_its_version() {
 
 #[test]
 fn a_node_that_is_alone_finalizes_by_itself() {
-    rigged(0, async |rig: Rc<Rig>| {
-        assert!(rig.is_past_version_1().await);
-        assert_eq!(rig.install(&rig.node, 1, 6).await, Ok(()));
-        let refusal = rig.finalize(3).await.unwrap();
-        assert!(refusal.contains("has finalized version 6"), "{refusal}");
-    });
-}
-
-#[test]
-fn cores_have_ports_of_their_own_only_until_the_upgrade_is_finalized() {
-    // Proves that replicas are in sync without those ports, also after every node has restarted.
-    of_releases(0, [1, 2, 2], async |rig: Rc<Rig>| {
-        assert_eq!(rig.install(&rig.node, 1, 2).await, Ok(()));
-        assert_eq!(rig.open_chosen_ports().await, 3);
-        assert_eq!(rig.finalize(2).await, None);
-        sleep(Duration::from_secs(1)).await;
-        assert_eq!(rig.open_chosen_ports().await, 0);
-        for node in rig.nodes() {
-            assert_eq!(rig.install(node, 1, 2).await, Ok(()));
-        }
-        sleep(Duration::from_secs(5)).await;
-        assert_eq!(rig.open_chosen_ports().await, 0);
-        assert_eq!(rig.in_sync().await, Some(3));
-        rig.verify().await;
-    });
+    rigged(0, async |rig: Rc<Rig>| assert_eq!(rig.version().await, 6));
 }
 
 /// A record is removed while a node is down, and the node catches up by a snapshot.

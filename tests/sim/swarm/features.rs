@@ -3,7 +3,7 @@
 
 use std::ops::Range;
 
-use streambus_metadata::{FIFTH_VERSION, FIRST_VERSION};
+use streambus_metadata::FIFTH_VERSION;
 
 /// Seeds from this one on have a cluster. Lower ones have a node that is alone.
 pub const FIRST_CLUSTER_SEED: u64 = 1_000_000;
@@ -278,8 +278,7 @@ pub(crate) fn has_members(seed: u64) -> bool {
     seed % MEMBERS_ONE_OF == 1
 }
 
-/// Whether the cluster of a seed begins at version 1, and is upgraded: one in nine, by its number.
-/// These are seeds whose disks refuse, because other disk faults may need version 2.
+/// Whether the cluster of a seed below the mixed ones is upgraded: one in nine, by its number.
 fn upgrades(seed: u64) -> bool {
     (FIRST_CLUSTER_SEED..FIRST_MIXED_SEED).contains(&seed) && refuses(seed) && seed % 9 < 5
 }
@@ -288,7 +287,7 @@ fn upgrades(seed: u64) -> bool {
 /// node, which `write.caching` does not allow.
 pub(crate) fn upgrades_from(seed: u64) -> Option<u8> {
     let is_released = mixes(seed, "upgrade", 20) && !caches(seed);
-    (upgrades(seed).then_some(FIRST_VERSION)).or(is_released.then_some(FIFTH_VERSION))
+    (upgrades(seed) || is_released).then_some(FIFTH_VERSION)
 }
 
 /// One seed in this many has transactions. The seed's number decides, so that others stay the same.

@@ -49,7 +49,7 @@ async fn upgrade(scene: &Scene, client: &Client) {
     std::future::pending::<()>().await;
 }
 
-/// The metadata checker compares these records, whose bytes differ between the versions.
+/// The metadata checker compares these records between nodes of both releases.
 async fn keep_editing(client: &Client) {
     for turn in 0..u32::MAX {
         let group = format!("configured-{}", turn % GROUPS);

@@ -89,16 +89,6 @@ pub(crate) struct RecentLoad {
     intervals: Vec<Interval>,
 }
 
-impl RecentLoad {
-    /// In the format of cluster version 2.
-    pub(super) fn unmarked(mut self) -> Self {
-        for one in &mut self.intervals {
-            one.lag_is_partial = false;
-        }
-        self
-    }
-}
-
 /// The answers, with the intervals that nodes have sent before they ended. A node that does not
 /// answer has no cores.
 pub(crate) fn with_the_past(
@@ -410,7 +400,5 @@ mod tests {
         );
         let load = serde_json::to_string(&history.load(2_000, 0)).unwrap();
         assert!(load.ends_with(r#","lag_is_partial":true}]}"#), "{load}");
-        let load = serde_json::to_string(&history.load(2_000, 0).unmarked()).unwrap();
-        assert!(!load.contains("lag_is_partial"), "{load}");
     }
 }

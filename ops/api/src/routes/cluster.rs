@@ -135,9 +135,6 @@ struct Upgrade {
     /// Whether all nodes run, and know a newer version.
     can_finalize: bool,
     nodes: Vec<NodeVersions>,
-    /// A sentence for each stored value that begins to count when the cluster is finalized.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    dormant_settings: Vec<String>,
 }
 
 /// The answers show a gap as null.
@@ -151,10 +148,8 @@ fn versions(client: &mut Client, nodes: &[Node]) -> ClusterVersions {
 fn progress(client: &mut Client) -> Result<Upgrade, ApiError> {
     let nodes = Node::all(client)?;
     let versions = versions(client, &nodes);
-    let dormant_settings = client.impatiently(|client| versions.dormant_settings(client, &nodes));
     let nodes = versions.nodes.iter().map(NodeVersions::of);
     Ok(Upgrade {
-        dormant_settings,
         version: versions.finalized(),
         can_finalize: versions.can_finalize(),
         nodes: nodes.collect(),

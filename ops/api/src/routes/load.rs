@@ -117,23 +117,12 @@ fn measure_visible(
         .collect())
 }
 
-/// Whether the cluster's version has the questions about what lags lack.
-fn knows_lag_gaps(session: &Session) -> Result<bool, ApiError> {
-    const SINCE_VERSION: i16 = 3;
-
-    let version = session.seeing_all()?.cluster_version()?;
-    Ok(version.is_none_or(|it| it >= SINCE_VERSION))
-}
-
 /// What the lags of each node lack. It does not wait again for those that were just `silent`.
 fn lag_gaps(
     session: &Session,
     group: Option<String>,
     silent: &[i32],
 ) -> Result<Vec<LagGaps>, ApiError> {
-    if !knows_lag_gaps(session)? {
-        return Ok(Vec::new());
-    }
     let answers = ask_all_but::<LagGaps>(session, &Question::LagGaps { group }, silent)?;
     Ok(answers.by_node.into_iter().map(|(_, gaps)| gaps).collect())
 }
@@ -173,11 +162,7 @@ async fn get_load(session: Session, Params(query): Params<LoadQuery>) -> Respons
         let now_ms = u64::try_from(now_ms()).unwrap_or(0);
         let since_ms = query.since_ms.unwrap_or(0);
         let last_ms = now_ms.saturating_sub(since_ms).min(KEPT_MS) + STEP_MS;
-        let question = if knows_lag_gaps(session)? {
-            Question::MarkedLoad { last_ms }
-        } else {
-            Question::Load { last_ms }
-        };
+        let question = Question::MarkedLoad { last_ms };
         let answers = ask_all::<RecentLoad>(session, &question)?;
         let loads = with_the_past(&answers.by_node, &session.api.loads, now_ms);
         let loads: Vec<&RecentLoad> = loads.iter().collect();

@@ -69,7 +69,7 @@ impl Survey {
         if topics.is_empty() {
             return Ok(false);
         }
-        let grown = match saved_topics(client, &topics, self.needs_first_format) {
+        let grown = match saved_topics(client, &topics) {
             Err(error) if error.code().is_some_and(|code| DELETED.contains(&code)) => Vec::new(),
             grown => grown?,
         };
@@ -91,8 +91,7 @@ impl Survey {
         client: &mut Client,
         search: &CutSearch<'_>,
     ) -> Commits {
-        // Format 1 cannot say that its offsets are from later than its start.
-        if self.needs_first_format || self.lacks_groups {
+        if self.lacks_groups {
             return Commits::Unknown;
         }
         let found = client.with_patience(PATIENCE, |client| self.update_tenants(client, search));

@@ -64,7 +64,6 @@ fn status(client: &mut Client, format: Format) -> Result<(), CliError> {
     let (versions, gaps) = ClusterVersions::gather(client, &nodes).partial();
     show(versions.nodes.clone(), format)?;
     print_notes(&versions.absences());
-    print_notes(&client.impatiently(|client| versions.dormant_settings(client, &nodes)));
     gaps::check(&gaps)
 }
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use streambus_client::blocking::Client;
 use streambus_mirror::MirrorError;
 use streambus_proto::queries::CATALOGUE_TOPIC;
-use streambus_streams::{QueryError, RefusalKind, recovery};
+use streambus_streams::{QueryError, recovery};
 
 /// See [`streambus_mirror::PauseQueries`]. A query's state cannot be taken back to the cut.
 pub(super) fn pause_queries(
@@ -19,15 +19,7 @@ pub(super) fn pause_queries(
             "the queries in {CATALOGUE_TOPIC} cannot be checked, so nothing is cut: {error}"
         ))
     };
-    let queries = match recovery::export(client) {
-        Err(error) if error.kind == RefusalKind::Invalid && client.cluster_version()? < Some(3) => {
-            note(
-                "this node cannot check stored queries; delete each one whose source or sink loses records, and create it again",
-            );
-            return Ok(());
-        }
-        queries => queries.map_err(failed)?,
-    };
+    let queries = recovery::export(client).map_err(failed)?;
     for query in queries {
         let name = &query.name;
         let mut used = query

@@ -9,17 +9,11 @@ use streambus_proto::inserted::Inserted;
 use streambus_rules::rebalance::LayoutDisk;
 
 use super::Survey;
-use crate::Result;
 
 impl Survey {
-    /// Asks each node. One that does not answer gets no replicas. One of an earlier release counts
-    /// as having room for all.
-    pub(super) fn weigh(&mut self, client: &mut Client) -> Result<()> {
-        let version = client.cluster_version()?;
-        // In the first version, a service has no way to other nodes.
-        if version < Some(2) {
-            return Ok(());
-        }
+    /// Asks each node. One that does not answer gets no replicas. One of Kafka counts as
+    /// having room for all.
+    pub(super) fn weigh(&mut self, client: &mut Client) {
         let names = self.partitions.iter().map(|one| one.name.clone());
         let positions: BTreeMap<TopicPartition, usize> = names.zip(0..).inserted();
         for node in 0..self.nodes.len() {
@@ -27,15 +21,11 @@ impl Survey {
                 continue;
             };
             match client.node_disks(broker.id, true) {
-                Ok(disks) if disks.len() == 1 || version >= Some(4) => {
-                    self.add_disks(node, disks, &positions);
-                }
-                // Before version 4, no plan can choose among the disks of a node.
-                Ok(_) | Err(ClientError::Unsupported(_)) => {}
+                Ok(disks) => self.add_disks(node, disks, &positions),
+                Err(ClientError::Unsupported(_)) => {}
                 Err(_) => self.layout.nodes[node].is_open = false,
             }
         }
-        Ok(())
     }
 
     fn add_disks(

@@ -1,4 +1,4 @@
-//! Links and mirrored topics. Only StreamBus serves these calls, from cluster version 2 on.
+//! Links and mirrored topics. Only StreamBus serves these calls.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -33,6 +33,7 @@ fn identity() -> Identity {
 fn with_lanes(lanes: u16) -> Registration {
     Registration {
         lanes,
+        versions: streambus_metadata::Versions::OWN,
         ..Registration::default()
     }
 }

@@ -129,7 +129,7 @@ impl ControllerState {
     ) -> Vec<FenceChange> {
         let now = now().since_start();
         // An earlier controller may have granted longer leases than this one does.
-        let longest = self.image.longest_lease().unwrap_or_default();
+        let longest = self.image.longest_lease();
         self.sessions.set_timeout(self.session_timeout.max(longest));
         self.sessions.heard(own, now);
         let mut fences = Vec::new();
@@ -168,7 +168,7 @@ impl ControllerState {
     /// differ. A shorter length is stored only after the leases of earlier controllers have ended.
     pub(super) fn lease_length_command(&self) -> Option<Command> {
         let own = self.session_timeout;
-        let recorded = self.image.longest_lease()?;
+        let recorded = self.image.longest_lease();
         let is_due = own > recorded || (own < recorded && self.term_began_at.elapsed() >= recorded);
         is_due.then(|| LongestLease::of(own).into())
     }
@@ -281,8 +281,7 @@ impl ControllerState {
         if self.unanswered.is_empty() {
             return None;
         }
-        let recorded = self.image.longest_lease();
-        let length = session_timeout.min(recorded.unwrap_or(Duration::MAX));
+        let length = session_timeout.min(self.image.longest_lease());
         let grant = |heartbeat: Heartbeat| Grant {
             broker_epoch: heartbeat.broker_epoch,
             index: self.image.index(),

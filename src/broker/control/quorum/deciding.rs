@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use raft::eraftpb::{Entry, Message, MessageType};
 use streambus_metadata::{
-    Command, Image, JoinRequest, Member, MetadataIndex, NodeAvailability, NodeFile, NodeId,
+    Command, Delta, Image, JoinRequest, Member, MetadataIndex, NodeAvailability, NodeFile, NodeId,
     Refusal, apply_within, next_voter,
 };
 use streambus_shards::{now, yield_if_needed};
@@ -47,6 +47,9 @@ impl Quorum {
     pub(super) fn supervise_nodes(&mut self) {
         self.update_controller_state();
         let heard = self.handle.take_heartbeats();
+        if let Some(version) = self.migrates_to {
+            return self.propose_migration(version);
+        }
         let Some(controller) = &mut self.controller_state else {
             return;
         };
@@ -273,15 +276,15 @@ impl Quorum {
     /// Decides a command, and proposes its delta to Raft.
     ///
     /// # Errors
-    /// If this node is not the controller, a node is being fenced, another change of the members is
-    /// uncommitted, or Raft accepts no proposal now.
+    /// If this node is not the controller or migrates, a node is being fenced, another change of
+    /// the members is uncommitted, or Raft accepts no proposal now.
     pub(super) fn decide(
         &mut self,
         command: &Command,
         file: &NodeFile,
     ) -> Result<CommandOutcome, CommandDeferred> {
         let controller = self.controller_state.as_ref().ok_or(CommandDeferred)?;
-        if controller.walks.fencing().is_some() {
+        if controller.walks.fencing().is_some() || self.migrates_to.is_some() {
             return Err(CommandDeferred);
         }
         self.decide_within(command, file, 0..usize::MAX)
@@ -294,7 +297,7 @@ impl Quorum {
         file: &NodeFile,
         range: Range<usize>,
     ) -> Result<CommandOutcome, CommandDeferred> {
-        let controller = self.controller_state.as_mut().ok_or(CommandDeferred)?;
+        let controller = self.controller_state.as_ref().ok_or(CommandDeferred)?;
         let is_applied = |image: &Image| {
             controller.image.voters() == image.voters()
                 && controller.image.observers() == image.observers()
@@ -312,10 +315,16 @@ impl Quorum {
                 controller_must_stay_voter(node),
             ));
         }
-        let delta = match apply_within(&controller.image, command, file, range) {
-            Ok(delta) => delta,
-            Err(refusal) => return Ok(CommandOutcome::refused(last, refusal)),
-        };
+        match apply_within(&controller.image, command, file, range) {
+            Ok(delta) => self.propose(delta),
+            Err(refusal) => Ok(CommandOutcome::refused(last, refusal)),
+        }
+    }
+
+    /// Proposes a delta to Raft. The delta must follow the controller's image.
+    pub(super) fn propose(&mut self, delta: Delta) -> Result<CommandOutcome, CommandDeferred> {
+        let controller = self.controller_state.as_mut().ok_or(CommandDeferred)?;
+        let last = controller.image.index();
         let bytes_max = self.raft.store().entry_bytes_max();
         let pieces = delta.into_pieces(bytes_max / PIECES_PER_FILE);
         let entry = |piece| Entry {

@@ -13,6 +13,7 @@ use streambus_broker_peers::{Network, Peers};
 use streambus_metadata::{Change, Command, Decision, Delta, Image, Member, NodeFile, NodeId};
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::links::Links;
+use streambus_settings::cluster::ClusterConfig;
 use streambus_shards::sync::{Notified, Notify, Slot};
 use streambus_shards::{Buf, sleep};
 
@@ -58,6 +59,19 @@ pub struct ClusterRules {
     pub restart_wait: Duration,
     /// The most voters. Further nodes stay observers.
     pub voters_max: usize,
+}
+
+impl ClusterRules {
+    /// The rules in a node's settings.
+    pub fn of(config: &ClusterConfig) -> ClusterRules {
+        ClusterRules {
+            heartbeat_every: Duration::from_millis(config.heartbeat_ms),
+            session_timeout: Duration::from_millis(config.session_timeout_ms),
+            election_timeout: Duration::from_millis(config.election_timeout_ms),
+            restart_wait: Duration::from_millis(config.restart_wait_ms),
+            voters_max: config.voters,
+        }
+    }
 }
 
 /// The way into this node's [`Quorum`](super::Quorum). It lives on the control thread.

@@ -8,8 +8,8 @@
 //!
 //! The history has split, and Raft cannot see that. So this module compares the entries' bytes too.
 //!
-//! From cluster version 2 on, a candidate and a controller that probes a node send **fingerprints**
-//! of their last entries in the context of Raft's message:
+//! A candidate and a controller that probes a node send **fingerprints** of their last entries
+//! in the context of Raft's message:
 //!
 //! ```text
 //! 1 u8; then a CRC-32 of term and data for each entry, from the message's index backwards
@@ -19,7 +19,7 @@ use std::collections::BTreeSet;
 
 use raft::eraftpb::{Entry, Message, MessageType, Snapshot};
 use raft::{GetEntriesContext, ProgressState, Raft};
-use streambus_metadata::{Image, MetadataIndex, RecordError, SECOND_VERSION};
+use streambus_metadata::{Image, MetadataIndex, RecordError};
 
 use super::raft_ids;
 use super::store::Store;
@@ -250,7 +250,6 @@ pub(super) fn add_fingerprints(raft: &Raft<Store>, message: &mut Message) {
     if !is_first
         || !message.context.is_empty()
         || last.is_none_or(|last| last.id.term != message.log_term)
-        || store.image().version() < SECOND_VERSION
     {
         return;
     }

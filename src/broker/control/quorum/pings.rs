@@ -1,5 +1,5 @@
 //! Each node pings all other nodes in service. It reports unreachable nodes to the controller, and
-//! slow disks and links to its own health. This needs cluster version 4.
+//! slow disks and links to its own health.
 //!
 //! A ping travels on the connection of its sender, and the answer on that of the other node. So
 //! both nodes notice a link that works in one direction only.
@@ -8,9 +8,9 @@ use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 
+use streambus_metadata::NodeId;
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::commands::ReportLinks;
-use streambus_metadata::{FOURTH_VERSION, NodeId};
 use streambus_rules::links::{Outlier, PING_EVERY};
 use streambus_shards::sync::either;
 use streambus_shards::{now, sleep};
@@ -72,7 +72,7 @@ impl QuorumHandle {
 
     fn ping_all(&self) {
         let image = self.image.borrow();
-        let is_on = image.version() >= FOURTH_VERSION && self.session.has_lease();
+        let is_on = self.session.has_lease();
         let others = image.members().map(|member| member.node);
         let others = others.filter(|it| is_on && *it != self.own.node && image.serves(*it));
         let others: Vec<NodeId> = others.collect();

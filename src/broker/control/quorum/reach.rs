@@ -10,7 +10,6 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_broker_peers::{FrameReader, PeerStream, send_frame};
-use streambus_metadata::THIRD_VERSION;
 use streambus_shards::{Buf, now, sleep, spawn, timeout};
 use streambus_telemetry::Health;
 
@@ -33,7 +32,7 @@ impl QuorumHandle {
     /// Waits until no running node reports that it cannot connect to this one, or a minute has
     /// passed. Call this only once the local metadata are current.
     pub async fn wait_until_reached(self: &Rc<Self>, health: &Health) {
-        if !depends_on_dns(&self.own.address) || self.image.borrow().version() < THIRD_VERSION {
+        if !depends_on_dns(&self.own.address) {
             return;
         }
         let began = now();

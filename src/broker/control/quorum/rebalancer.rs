@@ -12,8 +12,7 @@ use std::time::Duration;
 
 use streambus_metadata::commands::NoteRebalance;
 use streambus_metadata::{
-    Command, Destination, FOURTH_VERSION, Image, NodeAvailability, NodeFile, NodeId,
-    PartitionPlace, Replica,
+    Command, Destination, Image, NodeAvailability, NodeFile, NodeId, PartitionPlace, Replica,
 };
 use streambus_planted as planted;
 use streambus_proto::ids::TopicId;
@@ -73,7 +72,6 @@ impl Rebalancer {
         let state = image.auto_rebalance().cloned().unwrap_or_default();
         let settings: ClusterConfig = file.layers(image).resolve();
         let usage = self.usage.take();
-        let weighs = image.version() >= FOURTH_VERSION;
         let mut note = NoteRebalance {
             is_due: state.is_due && settings.auto_rebalance.unwrap_or(state.is_default),
             moving: state.moving.clone(),
@@ -81,10 +79,10 @@ impl Rebalancer {
         note.moving
             .retain(|&(topic, index)| is_moving(image, PartitionKey { topic, index }));
         self.wants_usage = false;
-        let heal_after = unless_zero(settings.heal_after_ms).filter(|_| weighs);
+        let heal_after = unless_zero(settings.heal_after_ms);
         let mut commands = self.heal(image, heal_after, usage.as_ref(), &mut note.moving, now);
         commands.extend(heal_after.and_then(|_| self.healer.next_vote_command(image, file.node)));
-        let interval = unless_zero(settings.rebalance_interval_ms).filter(|_| weighs);
+        let interval = unless_zero(settings.rebalance_interval_ms);
         self.rests_since = interval.and(self.rests_since.or(Some(now)));
         let is_time = interval
             .zip(self.rests_since)
@@ -98,10 +96,7 @@ impl Rebalancer {
                 && image.moving_between_cores().is_empty();
             let mut serving = image.nodes().filter(|(node, _)| image.serves(*node));
             let usage = usage.filter(|it| serving.all(|(node, _)| it.contains_key(&node)));
-            if is_idle
-                && (usage.is_some() || !weighs)
-                && !self.plan(image, usage.as_ref(), note.is_due)
-            {
+            if is_idle && usage.is_some() && !self.plan(image, usage.as_ref(), note.is_due) {
                 // The plan is empty, so the rebalance is complete.
                 note.is_due = false;
                 self.rests_since = None;
@@ -112,7 +107,7 @@ impl Rebalancer {
                 });
         }
         self.wants_usage |=
-            weighs && (note.is_due || is_time) && self.waiting.is_empty() && self.steady.is_some();
+            (note.is_due || is_time) && self.waiting.is_empty() && self.steady.is_some();
         if (note.is_due, &note.moving) != (state.is_due, &state.moving) {
             // The note goes first, because it turns on the throttle of the partitions in `moving`.
             commands.insert(0, note.into());
@@ -265,6 +260,7 @@ mod tests {
     use streambus_metadata::{Change, Delta, Layout, Limits, Registration, apply};
 
     use super::*;
+    use crate::usage::NodeUsage;
 
     const ENABLE: &str = "cluster.auto.rebalance.enable";
 
@@ -276,9 +272,9 @@ mod tests {
     }
 
     impl Stage {
-        /// A cluster that began in this version with a node and 100 partitions. A second node has
-        /// just joined.
-        fn new(version: u8, setting: Option<&str>) -> Stage {
+        /// A cluster that began with a node and 100 partitions. A second node has just joined. Only
+        /// a cluster of release 0.1 has no record of its first node.
+        fn new(has_record: bool, setting: Option<&str>) -> Stage {
             let settings = setting.map(|value| (ENABLE.to_owned(), value.to_owned()));
             let file = NodeFile {
                 node: NodeId(0),
@@ -291,13 +287,12 @@ mod tests {
                 },
             };
             let mut stage = Stage {
-                image: Image::default(),
+                image: Image::of_version(5),
                 file,
                 rebalancer: Rebalancer::default(),
                 now: Duration::ZERO,
             };
-            stage.absorb(vec![Change::VersionFinalized { version: 2 }]);
-            stage.register(0, version);
+            stage.register(0, has_record);
             stage.decide(&Command::CreateTopic {
                 name: "t".to_owned(),
                 id: TopicId([1; 16]),
@@ -307,7 +302,7 @@ mod tests {
                 },
                 configs: Vec::new(),
             });
-            stage.register(1, 2);
+            stage.register(1, true);
             stage
         }
 
@@ -321,7 +316,7 @@ mod tests {
             });
         }
 
-        fn register(&mut self, node: u16, version: u8) {
+        fn register(&mut self, node: u16, has_record: bool) {
             let registration = Registration {
                 cores: 1,
                 lanes: 1,
@@ -329,10 +324,8 @@ mod tests {
             };
             let node = NodeId(node);
             let mut changes = vec![Change::NodeRegistered { node, registration }];
-            changes.extend(
-                self.image
-                    .rebalance_for(node, &Registration::default(), version),
-            );
+            let record = self.image.rebalance_for(node, &Registration::default());
+            changes.extend(record.filter(|_| has_record));
             self.absorb(changes);
         }
 
@@ -345,6 +338,12 @@ mod tests {
         fn look(&mut self, looks: usize) -> (usize, bool) {
             for _ in 0..looks {
                 self.now += Duration::from_secs(5);
+                let usage = NodeUsage {
+                    rooms: vec![1 << 40],
+                    replicas: Vec::new(),
+                };
+                let usages = self.image.nodes().map(|(node, _)| (node, usage.clone()));
+                self.rebalancer.usage = Some(usages.collect());
                 for command in self.rebalancer.next(&self.image, &self.file, self.now) {
                     self.decide(&command);
                 }
@@ -357,25 +356,25 @@ mod tests {
 
     #[test]
     fn only_new_clusters_rebalance_unless_a_setting_says_otherwise() {
-        for (version, setting, runs) in [
-            (2, None, true),
-            (2, Some("false"), false),
-            (1, None, false),
-            (1, Some("true"), true),
+        for (has_record, setting, runs) in [
+            (true, None, true),
+            (true, Some("false"), false),
+            (false, None, false),
+            (false, Some("true"), true),
         ] {
-            let mut stage = Stage::new(version, setting);
+            let mut stage = Stage::new(has_record, setting);
             assert_eq!(stage.look(2), (0, runs), "it waits for further nodes");
             let moving = if runs { MOVING_MAX } else { 0 };
-            assert_eq!(stage.look(5), (moving, runs), "{version} {setting:?}");
+            assert_eq!(stage.look(5), (moving, runs), "{has_record} {setting:?}");
             // A restart is no join.
-            stage.register(1, 2);
-            assert_eq!(stage.look(1), (moving, runs), "{version} {setting:?}");
+            stage.register(1, true);
+            assert_eq!(stage.look(1), (moving, runs), "{has_record} {setting:?}");
         }
     }
 
     #[test]
     fn a_rebalance_waits_while_a_node_is_down() {
-        let mut stage = Stage::new(2, None);
+        let mut stage = Stage::new(true, None);
         for (is_fenced, looks, moving) in [(true, 9, 0), (false, 2, 0), (false, 1, MOVING_MAX)] {
             let node = NodeId(1);
             stage.absorb(vec![Change::NodeFenced { node, is_fenced }]);

@@ -26,7 +26,6 @@ pub(super) const HEARTBEAT: u8 = 2;
 pub(super) const SUBMIT: u8 = 3;
 pub(super) const DECIDED: u8 = 4;
 pub(super) const GRANT: u8 = 5;
-/// From cluster version 4 on.
 pub(super) const PING: u8 = 6;
 pub(super) const PONG: u8 = 7;
 

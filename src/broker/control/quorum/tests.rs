@@ -280,22 +280,14 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         };
         let short = Duration::from_secs(1);
         let long = Duration::from_secs(10);
-        let mut first = ControllerState::new(1, Image::default(), long);
-        assert_eq!(
-            first.lease_length_command(),
-            None,
-            "version 1 has no such record"
-        );
+        let mut first = ControllerState::new(1, Image::of_version(5), long);
         let registration = streambus_metadata::Registration {
             lanes: 1,
             ..Default::default()
         };
         let node = NodeId(1);
         let registered = Change::NodeRegistered { node, registration };
-        absorb(
-            &mut first,
-            vec![Change::VersionFinalized { version: 2 }, registered],
-        );
+        absorb(&mut first, vec![registered]);
         record(&mut first);
         let mut next = ControllerState::new(2, first.image, short);
         let began = now();
@@ -308,7 +300,7 @@ fn a_controller_waits_for_the_longer_leases_of_the_one_before() {
         }
         assert_eq!(began.elapsed().as_secs(), long.as_secs());
         record(&mut next);
-        assert_eq!(next.image.longest_lease(), Some(short));
+        assert_eq!(next.image.longest_lease(), short);
     });
 }
 

@@ -91,7 +91,6 @@ fn filters_find_what_kafka_finds() {
 #[test]
 fn wrong_quotas_change_nothing() {
     let host = TestHost::new(&[]);
-    assert_ne!(alter(&host, &["user=a"], &[RATE], false), [0], "version 1");
     host.finalize();
     let long = format!("client-id={}", "x".repeat(256));
     let wrong = [
@@ -121,7 +120,6 @@ fn wrong_quotas_change_nothing() {
 fn an_address_has_one_spelling_and_a_whole_rate_of_connections() {
     let host = TestHost::new(&[]);
     let key = "connection_creation_rate";
-    assert_ne!(alter(&host, &["ip"], &[(key, 5.0)], false), [0]);
     host.finalize();
     assert_eq!(
         alter(&host, &["ip=::ffff:10.0.0.1", "ip"], &[(key, 5.0)], false),

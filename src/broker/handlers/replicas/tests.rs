@@ -94,14 +94,12 @@ fn a_partition_of_the_only_node_stays_where_it_is() {
         let view = call.conn.view.of(image);
         view.leader_of(place.expect("it is there")).0
     });
-    let other = 1 - here;
     for (topic, index, replicas, code, part) in [
         ("a", 0, Some(vec![here]), 0, ""),
         ("a", 0, None, 85, ""),
         ("a", 0, Some(vec![]), 39, "an empty replica list"),
         ("a", 0, Some(vec![here, here]), 39, "more than once"),
         ("a", 0, Some(vec![5]), 39, "broker 5, but no such broker"),
-        ("a", 0, Some(vec![other]), 35, "cluster upgrade finalize"),
         ("a", 9, Some(vec![here]), 3, "Unable to find partition a:9."),
         ("a", 9, None, 3, "Unable to find partition a:9."),
         ("no", 0, None, 3, "Unable to find a topic named no."),

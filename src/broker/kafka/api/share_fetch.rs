@@ -198,7 +198,6 @@ fn may_still_acquire(call: &Call, session: &ShareSession, request: &ShareRequest
 
 /// Finds the request's session, and changes its partitions.
 async fn enter_session(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSession>, Refusal> {
-    call.require_share_groups()?;
     let allowed = call.authorize(Operation::Read, ResourceName::Group(&request.group));
     allowed.map_err(|code| call.denial(code))?;
     request.check()?;

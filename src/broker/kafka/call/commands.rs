@@ -2,7 +2,7 @@
 
 use streambus_metadata::commands::{ClaimRegistryTopic, DerivedCommand};
 use streambus_metadata::tables::RegistryTopic;
-use streambus_metadata::{Command, Decision, Delta, Refusal, THIRD_VERSION};
+use streambus_metadata::{Command, Decision, Delta, Refusal};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{ProducerId, TopicId};
 use streambus_proto::protection::SCHEMAS_TOPIC;
@@ -76,10 +76,9 @@ impl<H: Host> Call<H> {
     pub async fn claim_for_registry(&self, id: TopicId) -> Result<(), ErrorCode> {
         let is_due = self.conn.principal.is_service()
             && self.broker.image(|image| {
-                image.version() >= THIRD_VERSION
-                    && image
-                        .topic_by_id(id)
-                        .is_some_and(|topic| topic.own_name() == SCHEMAS_TOPIC)
+                image
+                    .topic_by_id(id)
+                    .is_some_and(|topic| topic.own_name() == SCHEMAS_TOPIC)
                     && !image.table::<RegistryTopic>().contains_key(&id)
             });
         if is_due {

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
-use std::time::Duration;
 
 use streambus_broker_coordinators::requests::GroupRequest;
 use streambus_broker_shard::asks::{ShareItem, ShareOutcome, ShareTerms};
 use streambus_broker_shard::remote_asks::{AboutMember, SessionAdvice, SessionEvent};
 use streambus_broker_shard::{asks, remote, remote_asks};
-use streambus_metadata::{Alteration, FOURTH_VERSION, NodeView, Refusal, THIRD_VERSION};
+use streambus_metadata::{Alteration, NodeView};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::messages::SyncShareProgressRequest;
 use streambus_proto::messages::delete_share_group_offsets_request::DeleteShareGroupOffsetsRequestTopic;
 use streambus_proto::messages::delete_share_group_offsets_response::DeleteShareGroupOffsetsResponseTopic;
 use streambus_proto::messages::import_share_progress_request::ImportedTopic;
@@ -19,7 +17,7 @@ use streambus_proto::messages::import_share_progress_response::{
 };
 use streambus_rules::groups::Answer;
 use streambus_settings::shares::{DEAD_LETTER_COPY, DEAD_LETTER_TOPIC, OffsetReset, ShareOptions};
-use streambus_shards::{Instant, now, sleep};
+use streambus_shards::{Instant, now};
 use streambus_storage::PartitionKey;
 
 use super::Call;
@@ -30,8 +28,6 @@ use crate::host::Host;
 use crate::share_sessions::{NamedPartition, ShareSession, ShareSessions};
 
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
-/// Before cluster version 4, the coordinator is asked for backlogs once, after this time.
-const BACKLOG_AFTER: Duration = Duration::from_millis(2);
 
 impl Call {
     /// Opens, continues or closes the session of a member.
@@ -110,10 +106,6 @@ impl Call {
         deadline: Instant,
     ) -> bool {
         let shard = &self.broker.shard;
-        if shard.image(|image| image.version()) < FOURTH_VERSION {
-            sleep(BACKLOG_AFTER).await;
-            return self.has_backlog_elsewhere(session).await;
-        }
         let idle = SessionEvent::Idle {
             node: shard.image(NodeView::node).0,
             core: self.conn.view.shown_core(),
@@ -125,32 +117,6 @@ impl Call {
             advice = about.ask(shard).await;
         }
         advice == SessionAdvice::Elsewhere
-    }
-
-    /// Whether other brokers have reported a backlog with their last progress.
-    async fn has_backlog_elsewhere(&self, session: &ShareSession) -> bool {
-        let request = SyncShareProgressRequest {
-            group_id: (&*session.key.0).into(),
-            idle_member_id: (&*session.key.1).into(),
-            ..SyncShareProgressRequest::default()
-        };
-        let response = remote_asks::sync_share_progress(
-            &self.broker.shard.coordinators.observers,
-            &self.broker.shard.messenger,
-            &request,
-        )
-        .await;
-        response.backlogs.iter().any(|one| {
-            let key = NamedPartition {
-                topic: one.topic_id,
-                index: one.partition_index,
-            };
-            session
-                .partitions
-                .borrow()
-                .get(&key)
-                .is_none_or(|known| !known.is_wanted)
-        })
     }
 
     /// Whether a group that the connection may describe reads each partition from its start.
@@ -200,22 +166,6 @@ macro_rules! change_progress {
 }
 
 impl<H: Host> Call<H> {
-    /// Checks that the cluster's version has share groups.
-    ///
-    /// # Errors
-    /// The refusal for the client.
-    pub fn require_share_groups(&self) -> Result<(), Refusal> {
-        self.require_version(THIRD_VERSION)
-    }
-
-    /// Checks that the cluster has finalized a version.
-    ///
-    /// # Errors
-    /// The refusal for the client.
-    pub fn require_version(&self, version: u8) -> Result<(), Refusal> {
-        self.broker.image(|image| image.require_version(version))
-    }
-
     /// Passes a request about a share group to `ask`, as far as the connection may use its topics.
     pub(super) async fn ask_about_shared_topics(
         &self,

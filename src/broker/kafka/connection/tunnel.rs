@@ -11,9 +11,9 @@ use std::rc::Rc;
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_broker_peers::{CalledCore, FrameReader, PeerStream, SERVICE, send_frame};
+use streambus_metadata::NodeView;
 use streambus_metadata::codec::Bytes;
 use streambus_metadata::derived::Numbered;
-use streambus_metadata::{NodeView, SECOND_VERSION};
 use streambus_proto::principal::Principal;
 use streambus_shards::sync::either;
 use streambus_shards::{Buf, BufMut, Stream, rng_u64, spawn};
@@ -73,11 +73,10 @@ async fn open(
     to: (&str, u16),
     caller: (Principal, SocketAddr),
 ) -> io::Result<PeerStream> {
-    let (found, cluster_id) = broker.shard.image(|image| {
-        let found = find(image, to).filter(|_| image.version() >= SECOND_VERSION);
-        (found, image.cluster_id().to_owned())
-    });
-    let unknown = || io::Error::other("no node of a cluster of version 2 has this address");
+    let (found, cluster_id) = broker
+        .shard
+        .image(|image| (find(image, to), image.cluster_id().to_owned()));
+    let unknown = || io::Error::other("no node of the cluster has this address");
     let ((address, core), network) = found.zip(broker.network.get()).ok_or_else(unknown)?;
     let stream = network.connect_core(&address, core).await?;
     let mut hello = Vec::new();

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::sync::atomic::Ordering;
 
 use streambus_metadata::tables::node_disks::{NodeDisks, ReportedDisk};
-use streambus_metadata::{DiskState, FOURTH_VERSION, Image, NodeId};
+use streambus_metadata::{DiskState, Image, NodeId};
 
 use super::{DataDisk, Disks};
 
@@ -43,7 +43,7 @@ impl Disks {
     /// Finds the disk of each missing lane, and lets it count as failed.
     ///
     /// # Errors
-    /// If no listed directory can have had the lane, or the cluster can't do without a disk.
+    /// If no listed directory can have had the lane.
     pub(crate) fn take_missing_for_failed(
         &mut self,
         image: &Image,
@@ -54,19 +54,12 @@ impl Disks {
         let all: Vec<_> = self.directories().map(Path::to_string_lossy).collect();
         let found = missing.iter().map(|lane| self.disk_without(*lane, before));
         let found = found.collect::<Option<Vec<usize>>>();
-        let can_go_on = image.version() >= FOURTH_VERSION;
-        let Some(found) = found.filter(|found| can_go_on || found.is_empty()) else {
+        let Some(found) = found else {
             return Err(format!(
                 "lanes {missing:?} are in none of {}: mount their disk, and list it in data.dirs; if it is lost, `streambus storage repair` creates empty lanes, which other replicas refill",
                 all.join(", ")
             ));
         };
-        if let Some(failed) = self.failed_directories().next().filter(|_| !can_go_on) {
-            return Err(format!(
-                "the disk of {} has failed, and only cluster version {FOURTH_VERSION} starts without a disk; check it, or take it out of data.dirs",
-                failed.display()
-            ));
-        }
         for (lane, nth) in missing.into_iter().zip(found) {
             self.lanes.insert(lane, nth);
             self.fail(nth, &format!("lane {lane} is missing"));

@@ -8,7 +8,7 @@ use std::time::Duration;
 use streambus_broker_control::Submit;
 use streambus_metadata::commands::AdvanceCoreMove;
 use streambus_metadata::tables::CoreMove;
-use streambus_metadata::{FOURTH_VERSION, MetadataIndex, MoveStage, MoveStep, NodeView};
+use streambus_metadata::{MetadataIndex, MoveStage, MoveStep, NodeView};
 use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
 use streambus_rules::partition::LogTail;
@@ -130,9 +130,6 @@ impl Mover {
             _ if is_dropping => Some(BUSY_PAUSE),
             _ if self.keeps_old_log(job) => Some(OLD_LOG_PAUSE),
             MoveStage::Dropping => self.submit_step(job, MoveStep::Forward).await,
-            MoveStage::Copying if self.needs_later_version(key) => {
-                self.submit_step(job, MoveStep::Back).await
-            }
             // A copy from before the restart is not trusted.
             MoveStage::Copying if shard.moves.recovered.borrow_mut().remove(&key) => {
                 self.discard_copy(job)
@@ -157,15 +154,6 @@ impl Mover {
                 let log = it.log(&shard.image, job.key);
                 it.is_being_cut() || it.life.is_outdated(&log)
             })
-    }
-
-    /// With another number of cores, this one may have the replica already. An earlier release
-    /// can't start during such a move.
-    fn needs_later_version(&self, key: PartitionKey) -> bool {
-        let shard = &self.shard;
-        let from = self.shard.image.replica_lane(key);
-        shard.image(|image| image.version()) < FOURTH_VERSION
-            && from.is_some_and(|lane| shard.lanes.get(lane).is_some())
     }
 
     /// Copies the last records, and asks the controller to make the copy the replica. If that fails

@@ -6,7 +6,6 @@ use std::ops::Range;
 use std::rc::Rc;
 
 use streambus_broker_control::Submit;
-use streambus_metadata::FOURTH_VERSION;
 use streambus_metadata::commands::ReportDamage;
 use streambus_metadata::tables::DamagedReplica;
 use streambus_planted as planted;
@@ -50,8 +49,8 @@ impl DamageReports {
         lost: &BTreeMap<PartitionKey, Offset>,
         can_read: impl AsyncFn(RemoteCore, PartitionKey, Range<Offset>) -> bool,
     ) {
-        let (node, version) = shard.image(|image| (image.node(), image.version()));
-        if planted::on("lead-with-damage") || version < FOURTH_VERSION {
+        let node = shard.image(streambus_metadata::NodeView::node);
+        if planted::on("lead-with-damage") {
             return;
         }
         let mut keys: Vec<PartitionKey> = shard.image(|image| {

@@ -31,7 +31,6 @@ use std::collections::{BTreeMap, VecDeque};
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
-use streambus_metadata::FOURTH_VERSION;
 use streambus_metadata::tables::MirrorTopic;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::{joined, split_marked};
@@ -150,7 +149,7 @@ impl LedGroup {
             }
             let is_at_rest = self.update_state(&share, |state| {
                 state.elapsed(now().since_start());
-                state.is_at_rest() && (self.stores_delays() || !state.has_delays())
+                state.is_at_rest()
             });
             let idle = share.last_used.get().elapsed();
             if idle >= UPKEEP_EVERY {
@@ -164,12 +163,6 @@ impl LedGroup {
                 self.schedule_store(&share);
             }
         }
-    }
-
-    /// Whether the stored progress includes the end times of redelivery delays. Before that cluster
-    /// version, they are only in memory.
-    fn stores_delays(&self) -> bool {
-        self.shard.image(|image| image.version()) >= FOURTH_VERSION
     }
 
     /// The id as operators write it: `tenant/group` for a tenant's.

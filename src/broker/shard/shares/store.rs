@@ -23,7 +23,6 @@ use super::LedGroup;
 use super::partition::{LedShare, PendingWrite, millis};
 use crate::asks::{EARLIEST, FindOffset, LATEST, Question};
 use crate::remote_asks;
-use crate::waiters::End;
 
 /// A request is full at this many partitions or bytes. The coordinator handles it without yielding.
 const PARTITIONS_MAX: usize = 128;
@@ -134,11 +133,10 @@ impl LedGroup {
     fn request_entry(&self, share: &LedShare) -> Result<SyncedPartition<'static>, ErrorCode> {
         let led = self.led(share)?;
         let leader_epoch = led.partition.leader_epoch();
-        let end = led.end(End::seen_by(self.settings().isolation));
         let progress = share.state.borrow().as_ref().map(|state| {
             let mut progress = state.progress();
             progress.identify(&led.known_epochs(share.key), leader_epoch);
-            let delays = (state.has_delays() && self.stores_delays()).then(|| {
+            let delays = state.has_delays().then(|| {
                 let to_wall_clock =
                     |(offsets, end)| (offsets, share.zero_ms.saturating_add(millis(end)));
                 state.delays().map(to_wall_clock).collect()
@@ -151,7 +149,8 @@ impl LedGroup {
             leader_epoch: leader_epoch.0,
             writer: share.writes.writer,
             sequence: share.writes.last_change(),
-            has_backlog: share.next_offset().is_some_and(|next| next < end.0),
+            // No coordinator reads it. The field stays, because release 0.5 has it.
+            has_backlog: false,
             progress: progress.unwrap_or_default().into(),
         })
     }

@@ -3,7 +3,6 @@
 use std::fmt::Display;
 use std::ops::Range;
 
-use streambus_metadata::FIFTH_VERSION;
 use streambus_metadata::tables::tier_heads::HeadChange;
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
@@ -58,8 +57,7 @@ impl TierLeader {
             DiskRoom::Spent
         };
         // Only uploaded records can be freed, so `remote.copy.lag.*` is ignored on a tight disk.
-        let may_lag = !keeper.space.is_tight(led.lane())
-            && keeper.image.with(|image| image.version()) >= FIFTH_VERSION;
+        let may_lag = !keeper.space.is_tight(led.lane());
         let settings = led.settings();
         let lag = CopyLag(settings.remote_copy_lag_ms, settings.remote_copy_lag_bytes);
         let lag = lag.limits(settings.effective_local_retention());

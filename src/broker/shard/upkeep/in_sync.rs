@@ -217,7 +217,7 @@ impl InSyncKeeper {
         let lag_max = Duration::from_millis(lag_max_ms.unsigned_abs());
         // The controller may grant longer leases than this node's settings say.
         let longest = self.image.with(|image| image.longest_lease());
-        let session = session.max(longest.unwrap_or_default());
+        let session = session.max(longest);
         let mut proposals = InSyncProposals::default();
         for key in keys {
             proposals.slack.extend(self.propose_slack(key));

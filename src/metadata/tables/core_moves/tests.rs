@@ -37,7 +37,7 @@ impl Golden for AdvanceCoreMove {
 
 /// The only replica is on lane 0 of node 0, and moves to lane 1.
 fn moving() -> TestCluster {
-    let mut cluster = TestCluster::new(2, 2, &[]);
+    let mut cluster = TestCluster::new(5, 2, &[]);
     cluster.create(auto(1), &[]).unwrap();
     cluster.reassign(&[1]).unwrap();
     cluster
@@ -118,12 +118,4 @@ fn a_move_ends_with_its_topic_or_its_replica() {
     cluster.reassign(&[0]).unwrap();
     assert_eq!(state(&cluster).2, [(1, Dropping)]);
     assert_eq!(cluster.brokers(), [0]);
-}
-
-#[test]
-fn a_move_needs_the_second_version() {
-    let mut cluster = TestCluster::new(1, 1, &[]);
-    cluster.create(auto(1), &[]).unwrap();
-    let refusal = cluster.reassign(&[1]).unwrap_err();
-    assert!(refusal.message.contains("upgrade finalize"), "{refusal}");
 }

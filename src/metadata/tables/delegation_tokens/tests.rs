@@ -60,7 +60,7 @@ fn set_expiry(user: &str, now_ms: i64, period_ms: i64) -> SetTokenExpiry {
 
 /// A cluster with the tenant `a`, and these tokens.
 fn cluster(tokens: impl IntoIterator<Item = CreateToken>) -> TestCluster {
-    let mut cluster = TestCluster::new(4, 1, &[]);
+    let mut cluster = TestCluster::new(5, 1, &[]);
     cluster.decide(&AlterTenant::sample().into()).unwrap();
     for it in tokens {
         cluster.absorb(Change::put(it.id, it.token));
@@ -175,10 +175,4 @@ fn tokens_go_with_their_requester_and_each_renewer() {
         cluster.decide(&user.into()).unwrap();
         assert_eq!(cluster.0.table::<DelegationToken>().len(), left, "{name}");
     }
-}
-
-#[test]
-fn tokens_need_cluster_version_4() {
-    let refusal = TestCluster::new(3, 1, &[]).decide(&new("t", None, "u").into());
-    assert_eq!(refusal.unwrap_err().code, ErrorCode::UnsupportedVersion);
 }

@@ -7,7 +7,7 @@ use crate::tables::log_polls::PollAnswer;
 use crate::tables::node_disks::ReportedDisk;
 use crate::tables::{NodeDisks, UncleanElection};
 use crate::test_cluster::{ID, KEY, TestCluster, assigned};
-use crate::{Command, ConfigScope, Edit, Election, InSyncChange, Member, Versions};
+use crate::{Command, ConfigScope, Edit, Election, InSyncChange, Member};
 
 /// The former replica of most tests.
 const FORMER: OtherLane = (KEY, NodeId(0), 0);
@@ -91,12 +91,6 @@ fn set_in_sync(cluster: &mut TestCluster, nodes: &[u16], hands_over: bool) {
 /// vote.
 fn stranded(version: u8) -> TestCluster {
     let mut cluster = TestCluster::new(version, 6, &[]);
-    for node in (0..6).map(NodeId) {
-        // With a node of the first release, a reassignment waits for all its replicas.
-        let mut registration = cluster.0.registration(node).unwrap().clone();
-        registration.versions = Versions::OWN;
-        cluster.absorb(Change::NodeRegistered { node, registration });
-    }
     let member = |node: u16| Member {
         raft_id: node.into(),
         node: NodeId(node),

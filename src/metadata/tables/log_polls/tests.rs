@@ -48,7 +48,7 @@ impl Golden for ClosePolls {
 
 /// Node 3 was the last complete replica, and is down. A poll is open.
 fn polling() -> TestCluster {
-    let mut cluster = TestCluster::new(4, 4, &[]);
+    let mut cluster = TestCluster::new(5, 4, &[]);
     let layout = assigned(&[0, 1_000, 2_000, 3_000]);
     cluster
         .create(layout, &[("min.insync.replicas", "1")])

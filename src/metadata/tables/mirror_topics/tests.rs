@@ -146,7 +146,7 @@ fn link(expected_revision: Option<i64>) -> AlterMirrorLink {
 
 /// The topic "t" has two partitions, and mirrors over the link "dr".
 fn mirroring() -> TestCluster {
-    let mut cluster = TestCluster::new(2, 2, &[]);
+    let mut cluster = TestCluster::new(5, 2, &[]);
     cluster.decide(&link(Some(0)).into()).unwrap();
     cluster.decide(&CreateMirror::sample().into()).unwrap();
     cluster
@@ -291,9 +291,9 @@ fn a_link_keeps_its_secret_and_its_deletion_stops_its_mirrors() {
 }
 
 #[test]
-fn an_existing_topic_becomes_a_mirror_only_by_a_cut_and_only_in_version_2() {
+fn an_existing_topic_becomes_a_mirror_only_by_a_cut() {
     assert!(mirroring().decide(&CreateMirror::sample().into()).is_ok());
-    let mut cluster = TestCluster::new(2, 2, &[]);
+    let mut cluster = TestCluster::new(5, 2, &[]);
     cluster.decide(&link(None).into()).unwrap();
     cluster.create(auto(1), &[]).unwrap();
     let refused = cluster.decide(&CreateMirror::sample().into()).unwrap_err();
@@ -306,7 +306,4 @@ fn an_existing_topic_becomes_a_mirror_only_by_a_cut_and_only_in_version_2() {
     assert_eq!(alter(&mut cluster, Unfreeze), Ok(Writable));
     assert!(cluster.0.table::<MirrorTopic>().is_empty());
     assert_eq!(alter(&mut cluster, Cut(source(), vec![0])), Ok(Cutting));
-
-    let refused = TestCluster::new(1, 2, &[]).decide(&link(None).into());
-    assert!(refused.unwrap_err().message.contains("cluster version 2"));
 }

@@ -49,7 +49,7 @@ fn report(cluster: &mut TestCluster, node: u16, states: [DiskState; 2]) {
 }
 
 fn with(brokers: &[u16]) -> TestCluster {
-    let mut cluster = TestCluster::new(4, 3, &[]);
+    let mut cluster = TestCluster::new(5, 3, &[]);
     (0..3).for_each(|node| report(&mut cluster, node, [Sound; 2]));
     cluster.create(assigned(brokers), &[]).unwrap();
     cluster
@@ -106,7 +106,7 @@ fn the_last_replica_waits_for_its_disk_which_returns_only_with_a_start() {
 
 #[test]
 fn new_replicas_avoid_bad_and_cordoned_disks() {
-    let mut cluster = TestCluster::new(4, 4, &[]);
+    let mut cluster = TestCluster::new(5, 4, &[]);
     let states = [[Sound, Failed], [Full, Sound], [Sound; 2], [Failed; 2]];
     for (node, states) in (0..).zip(states) {
         report(&mut cluster, node, states);

@@ -1,7 +1,7 @@
 use super::*;
 use crate::derived::Golden;
 use crate::test_cluster::{TestCluster, assigned};
-use crate::{Command, Edit, FOURTH_VERSION};
+use crate::{Command, Edit};
 
 impl Golden for Edit<NodeLinks> {
     const BYTES: &'static [u8] =
@@ -57,7 +57,7 @@ fn as_few_nodes_as_possible_are_avoided() {
         (&[(1, &[1, 9])], &[]),
     ];
     for (reports, expected) in table {
-        let mut cluster = TestCluster::new(FOURTH_VERSION, 5, &[]);
+        let mut cluster = TestCluster::new(5, 5, &[]);
         after(reports, &mut cluster);
         let avoided = (0..5).filter(|node| cluster.0.is_avoided(NodeId(*node)));
         assert_eq!(avoided.collect::<Vec<_>>(), expected, "{reports:?}");
@@ -66,7 +66,7 @@ fn as_few_nodes_as_possible_are_avoided() {
 
 #[test]
 fn the_replica_that_reaches_the_others_leads_until_the_link_mends() {
-    let mut cluster = TestCluster::new(FOURTH_VERSION, 3, &[]);
+    let mut cluster = TestCluster::new(5, 3, &[]);
     cluster.create(assigned(&[1_000, 2_000, 0]), &[]).unwrap();
     let steps: [(Reports, u16); 4] = [
         (&[(1, &[2])], 1),
@@ -82,7 +82,7 @@ fn the_replica_that_reaches_the_others_leads_until_the_link_mends() {
 
 #[test]
 fn an_eligible_replica_takes_over_from_a_leader_that_reaches_none() {
-    let mut cluster = TestCluster::new(FOURTH_VERSION, 4, &[]);
+    let mut cluster = TestCluster::new(5, 4, &[]);
     let layout = assigned(&[1_000, 2_000, 3_000]);
     cluster.create(layout, &[]).unwrap();
     for (node, is_fenced) in [(2, true), (3, true), (2, false), (3, false)] {

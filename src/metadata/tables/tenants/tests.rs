@@ -68,7 +68,7 @@ fn new(id: &str) -> AlterTenant {
 }
 
 fn with_tenants(ids: &[&str]) -> TestCluster {
-    let mut cluster = TestCluster::new(2, 1, &[]);
+    let mut cluster = TestCluster::new(5, 1, &[]);
     for id in ids {
         cluster.decide(&new(id).into()).unwrap();
     }
@@ -157,8 +157,6 @@ fn a_bad_tenant_is_refused_with_the_reason() {
         let refusal = cluster.decide(&command.into()).unwrap_err();
         assert!(refusal.message.contains(part), "{refusal}");
     }
-    let old = TestCluster::new(1, 1, &[]).decide(&new("a").into());
-    assert!(old.unwrap_err().message.contains("version 2"));
     let full = cluster.decide(&acls("a", TENANT_ACLS_MAX + 1));
     assert!(full.unwrap_err().message.contains("tenant a has 0 ACLs"));
 }

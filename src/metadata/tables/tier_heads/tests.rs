@@ -79,7 +79,7 @@ impl Golden for ForgetTierFolder {
 }
 
 fn tiered() -> (TestCluster, u64) {
-    let mut cluster = TestCluster::new(4, 1, &[(SYSTEM_ENABLE, "true")]);
+    let mut cluster = TestCluster::new(5, 1, &[(SYSTEM_ENABLE, "true")]);
     cluster.create(auto(1), &[ON]).unwrap();
     let era = cluster.0.tier_era(KEY.topic).unwrap();
     (cluster, era)
@@ -140,35 +140,30 @@ fn only_the_current_leader_changes_a_head() {
 #[test]
 fn tiering_is_refused_with_the_reason() {
     let store = [(SYSTEM_ENABLE, "true")];
-    for (version, file, own, reason) in [
-        (4, &[][..], &[ON][..], "tiering.url"),
-        (3, &store, &[ON], "version 4"),
+    for (file, own, reason) in [
+        (&[][..], &[ON][..], "tiering.url"),
         (
-            4,
             &store,
             &[ON, ("cleanup.policy", "compact,delete")],
             "compacted",
         ),
         (
-            4,
             &store,
             &[ON, ("local.retention.ms", "-1")],
             "more than retention.ms=604800000",
         ),
         (
-            4,
             &store,
             &[ON, ("local.retention.bytes", "9"), ("retention.bytes", "8")],
             "more than",
         ),
         (
-            4,
             &store,
             &[ON, ("local.retention.bytes", "9"), (COPY_DISABLE, "true")],
             "must equal",
         ),
     ] {
-        let refusal = TestCluster::new(version, 1, file)
+        let refusal = TestCluster::new(5, 1, file)
             .create(auto(1), own)
             .unwrap_err();
         assert!(refusal.message.contains(reason), "{refusal}");
@@ -219,7 +214,7 @@ fn a_tiered_topic_inherits_no_default_that_it_could_not_set() {
 #[test]
 fn a_default_in_the_file_compacts_no_tiered_topic() {
     let (cluster, _) = tiered();
-    let compacting = TestCluster::new(4, 1, &[("log.cleanup.policy", "compact")]);
+    let compacting = TestCluster::new(5, 1, &[("log.cleanup.policy", "compact")]);
     let identity = crate::Identity {
         cluster_id: String::new(),
         node: crate::NodeId(0),

@@ -158,7 +158,7 @@ impl ClassicGroup {
             }
         }
         let shortest = self.members.iter().map(|(_, it)| it.session_timeout_ms);
-        let may_mark = turn.settings.marks_silence && self.state == GroupState::Stable;
+        let may_mark = self.state == GroupState::Stable;
         if let Some(half_ms) = shortest.min().filter(|_| may_mark).map(|ms| ms / 2) {
             self.loaded = Some(Box::new(LoadedRecord {
                 group: self.clone(),

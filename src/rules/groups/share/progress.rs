@@ -5,8 +5,6 @@
 //! deletion each replace the writer. So a former leader can't confirm an acknowledgement that its
 //! successor does not know.
 
-use std::time::Duration;
-
 use streambus_planted as planted;
 use streambus_proto::coordinators::{SharePartitionKey, SharePartitionValue};
 use streambus_proto::error_code::ErrorCode;
@@ -18,7 +16,7 @@ use streambus_proto::messages::import_share_progress_response::{
     ImportedPartitionResult, ImportedTopicResult,
 };
 use streambus_proto::messages::sync_share_progress_request::SyncedPartition;
-use streambus_proto::messages::sync_share_progress_response::{Backlog, SyncResult};
+use streambus_proto::messages::sync_share_progress_response::SyncResult;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::share::{Fate, ShareProgress};
 
@@ -28,10 +26,6 @@ use crate::shares::stored::StoredProgress;
 
 /// No leader has this number.
 const NO_WRITER: i64 = 0;
-/// How long a leader's report of a backlog counts.
-const BACKLOG_LASTS: Duration = Duration::from_secs(10);
-/// The most partitions with a backlog that an answer names.
-const BACKLOGS_MAX: usize = 16;
 /// Progress may always grow to this size. So a full coordinator still serves ordinary groups.
 const ORDINARY_BYTES: usize = 256;
 
@@ -39,7 +33,6 @@ const ORDINARY_BYTES: usize = 256;
 pub(super) struct StoredPartition {
     /// Its progress is a [`StoredProgress`].
     value: SharePartitionValue<'static>,
-    backlog_until: Duration,
 }
 
 impl StoredPartition {
@@ -51,10 +44,7 @@ impl StoredPartition {
             sequence: value.sequence,
             progress: value.progress.into_owned().into(),
         };
-        StoredPartition {
-            value,
-            backlog_until: Duration::ZERO,
-        }
+        StoredPartition { value }
     }
 
     fn bytes(&self) -> usize {
@@ -252,30 +242,7 @@ impl ShareGroup {
             StoredProgress::progress_in(&asked.progress).ok_or(ErrorCode::InvalidRequest)?;
             self.store(partition, value, turn)?;
         }
-        if let Some(stored) = self.partitions.get_mut(&partition) {
-            stored.backlog_until = turn.context.now + BACKLOG_LASTS * u32::from(asked.has_backlog);
-        }
         Ok(SyncResult::default())
-    }
-
-    /// Some partitions of a member in which records wait.
-    pub(super) fn backlogs(&self, member: &str, now: Duration) -> impl Iterator<Item = Backlog> {
-        let assigned = self
-            .members
-            .get(member)
-            .into_iter()
-            .flat_map(|member| &member.assigned);
-        let all = assigned.flat_map(|(id, own)| own.iter().map(|index| (*id, index.cast_signed())));
-        let busy = all.filter(move |one| {
-            self.partitions
-                .get(one)
-                .is_some_and(|stored| stored.backlog_until > now)
-        });
-        busy.take(BACKLOGS_MAX)
-            .map(|(topic_id, partition_index)| Backlog {
-                topic_id,
-                partition_index,
-            })
     }
 
     pub(super) fn export(&self, name: &str, turn: &Turn<'_>) -> Option<ExportedTopic<'static>> {

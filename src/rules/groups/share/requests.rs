@@ -158,9 +158,7 @@ impl Groups {
                     .iter()
                     .map(|one| group.sync(&one, turn).unwrap_or_else(refused))
                     .collect(),
-                backlogs: group
-                    .backlogs(&request.idle_member_id, turn.context.now)
-                    .collect(),
+                ..SyncShareProgressResponse::default()
             })
         })
     }

@@ -74,8 +74,7 @@ pub(crate) struct StreamsGroup {
 }
 
 fn settings(turn: &Turn<'_>) -> StreamsSettings {
-    let settings = turn.own_settings.streams.or(turn.settings.streams);
-    settings.unwrap_or_default()
+    turn.own_settings.streams.unwrap_or(turn.settings.streams)
 }
 
 impl StreamsGroup {

@@ -36,10 +36,7 @@ impl Groups {
         let id = &*request.group_id;
         let joins = request.member_epoch == JOIN;
         let is_new = joins && !self.by_id.contains_key(id);
-        let refusal = if self.settings.streams.is_none() {
-            let message = "Streams groups need cluster version 5: run streambus cluster upgrade finalize once all nodes are upgraded.";
-            Some(MemberRefusal::new(ErrorCode::UnsupportedVersion, message))
-        } else if is_new && id.len() > ID_BYTES_MAX {
+        let refusal = if is_new && id.len() > ID_BYTES_MAX {
             Some(too_long("GroupId", ID_BYTES_MAX))
         } else {
             (is_new && !self.takes_new_groups()).then(no_room)

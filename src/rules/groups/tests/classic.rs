@@ -246,18 +246,14 @@ fn a_lost_member_makes_the_others_share_its_part() {
 #[test]
 fn the_silence_of_a_member_counts_at_the_next_coordinator_until_it_is_heard() {
     // A session lasts 10 s. The second member is silent for 6 s at each of two coordinators.
-    for (marks_silence, is_heard_between, expected) in [
-        (true, false, ErrorCode::RebalanceInProgress),
-        (true, true, ErrorCode::None),
-        (false, false, ErrorCode::None),
+    for (is_heard_between, expected) in [
+        (false, ErrorCode::RebalanceInProgress),
+        (true, ErrorCode::None),
     ] {
         let mut stage = stage();
         let (members, generation) = settled(&mut stage, 2);
         for is_first in [true, false] {
-            stage.restart(GroupSettings {
-                marks_silence,
-                ..GroupSettings::default()
-            });
+            stage.restart(GroupSettings::default());
             stage.pass(2_000);
             let beat = stage.heartbeat(&members[0], generation, None);
             assert_eq!(beat, ErrorCode::None);
@@ -267,7 +263,7 @@ fn the_silence_of_a_member_counts_at_the_next_coordinator_until_it_is_heard() {
             }
         }
         let beat = stage.heartbeat(&members[0], generation, None);
-        assert_eq!(beat, expected, "{marks_silence} {is_heard_between}");
+        assert_eq!(beat, expected, "{is_heard_between}");
     }
 }
 

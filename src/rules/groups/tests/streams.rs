@@ -27,7 +27,7 @@ fn settings(standbys: usize) -> GroupSettings {
         ..StreamsSettings::default()
     };
     GroupSettings {
-        streams: Some(streams),
+        streams,
         ..GroupSettings::default()
     }
 }

@@ -5,7 +5,6 @@ use super::*;
 /// A rig whose first transaction is decided, and the producer after that.
 fn decided(version: TransactionVersion) -> (Rig, ProducerIdAndEpoch) {
     let mut rig = Rig::new();
-    rig.coordinator.settings.adds_early = true;
     rig.init(None);
     rig.begin(producer(1, 0), version);
     let TransactionAnswer::Producer(next) = rig.ask(end(producer(1, 0), true, version)) else {
@@ -73,13 +72,9 @@ fn slow_markers_do_not_use_up_the_next_timeout() {
 }
 
 #[test]
-fn only_cluster_version_4_has_the_new_record() {
+fn the_record_with_early_partitions_has_golden_bytes() {
     let (mut rig, next) = decided(V2);
-    rig.coordinator.settings.adds_early = false;
     let records = rig.log.len();
-    rig.send(add(next, &[1], V2));
-    assert_eq!(rig.log.len(), records);
-    rig.coordinator.settings.adds_early = true;
     rig.send(add(next, &[1], V2));
     let value = rig.log[records].2.iter().flatten();
     let golden = [

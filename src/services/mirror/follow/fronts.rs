@@ -54,19 +54,15 @@ impl LinkFollower {
                     _ => previously_removed.remove(&partition),
                 };
                 if let Some(removed) = removed.filter(|range| !range.is_empty()) {
-                    if self.has_fourth_version {
-                        status.removed.insert(partition.index, removed.clone());
-                    }
+                    status.removed.insert(partition.index, removed.clone());
                     self.log_starts.removed.insert(partition, removed);
                 }
             }
             if status.source_ends.len() >= source.partitions.len() {
                 self.log_starts.created.remove(&topic.name);
             }
-            if self.has_fourth_version {
-                for partition in partitions_of(source) {
-                    self.track_first_copy(&partition, snapshot, &local_starts)?;
-                }
+            for partition in partitions_of(source) {
+                self.track_first_copy(&partition, snapshot, &local_starts)?;
             }
         }
         self.log_starts.starts = local_starts;

@@ -270,7 +270,7 @@ impl LinkFollower {
                 self.status
                     .groups_ahead
                     .retain(|_, copied_ms| *copied_ms >= read_ms);
-                for (partition, end) in ends.iter().filter(|_| self.has_fourth_version) {
+                for (partition, end) in &ends {
                     if let Some(topic) = self.status.topics.get_mut(&*partition.topic) {
                         topic.whole_ends.insert(partition.index, end.0);
                     }
@@ -461,10 +461,6 @@ impl LinkFollower {
             }
             Err(error) if error.code() == Some(ErrorCode::GroupIdNotFound) => Ok(Some(format!(
                 "group {:?} is left out, because a group of another type has its id here",
-                group.qualified_name()
-            ))),
-            Err(error) if error.code() == Some(ErrorCode::UnsupportedVersion) => Ok(Some(format!(
-                "group {:?} is left out, because share groups need cluster version 3",
                 group.qualified_name()
             ))),
             outcome => Ok(outcome.map(|()| note)?),

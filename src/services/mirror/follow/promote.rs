@@ -280,14 +280,9 @@ impl LinkFollower {
             |it: &TopicPartition| Some((it.clone(), *snapshot.local_ends.get(it)?));
         let mut notes =
             self.copy_all_groups(&partitions.iter().filter_map(with_local_end).collect())?;
-        let consequence = if self.local.client()?.cluster_version()? >= Some(3) {
-            "neither registry gets the new schemas of the other"
-        } else {
-            "both registries give out the same ids to different schemas"
-        };
         notes.extend(staying_writable.iter().map(|it| {
             format!(
-                "{} stays writable at the source for its other topics; from now on, {consequence}",
+                "{} stays writable at the source for its other topics; from now on, neither registry gets the new schemas of the other",
                 it.name
             )
         }));

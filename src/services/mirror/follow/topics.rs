@@ -20,7 +20,7 @@ use streambus_rules::mirror_pull::PullStop;
 use streambus_settings::recovery::{EFFECTIVE, EFFECTIVE_IF_CHOSEN, is_placement};
 use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::validation::CONTEXT as SCHEMA_CONTEXT;
-use streambus_settings::{Setting, caching, shares, table, tiering};
+use streambus_settings::{Setting, caching, table, tiering};
 
 use super::quotas::with_quotas_lifted;
 use super::schemas::{
@@ -500,13 +500,9 @@ pub(crate) fn create_mirror_topic(
                 !is_built_in_default(one)
                     && streambus_settings::topics::check(&one.name, value).is_ok()
             });
-            // A cluster that is not finalized would refuse the whole topic for one of these.
+            // A cluster that is not finalized would refuse the whole topic for a hold.
             let has_holds = local.cluster_version()? >= Some(6);
-            let needed = needed.filter(|(one, _)| {
-                !shares::is_extension(&one.name)
-                    && !table::needs_fourth_version(&one.name)
-                    && (has_holds || one.name != RESTORE_HOLD)
-            });
+            let needed = needed.filter(|(one, _)| has_holds || one.name != RESTORE_HOLD);
             MirrorChange::Create {
                 source,
                 partitions: partition_count(topic),

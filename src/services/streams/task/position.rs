@@ -1,29 +1,17 @@
 //! The leader epochs of a task's input, and what a task does when that log is cut.
 
-use std::time::Duration;
-
 use serde_json::json;
 use streambus_client::consumer::{Bookmark, Truncation};
-use streambus_client::driver::AsyncClient;
 use streambus_proto::ids::{LeaderEpoch, Offset};
-use tokio::time::Instant;
 
 use super::TaskSpec;
 use crate::changelog::Checkpoint;
-use crate::create::cluster_version;
 use crate::definition::BEGIN_AGAIN;
 use crate::error::{QueryError, RefusalKind, Result};
-
-/// The cluster version whose checkpoints have leader epochs.
-const EPOCHS_VERSION: i16 = 4;
-/// How often a task asks whether the cluster has that version by now.
-const VERSION_EVERY: Duration = Duration::from_secs(30);
 
 pub(super) struct InputEpochs {
     /// The end of the last fetch.
     pub(super) fetched: Bookmark,
-    /// When to ask for the cluster's version. `None` once checkpoints may have epochs.
-    asks_at: Option<Instant>,
 }
 
 impl InputEpochs {
@@ -31,27 +19,13 @@ impl InputEpochs {
         let epoch = checkpoint.leader_epoch.map(LeaderEpoch);
         InputEpochs {
             fetched: Bookmark::new(Offset(checkpoint.offset), epoch),
-            asks_at: epoch.is_none().then(Instant::now),
         }
-    }
-
-    pub(super) async fn learn_version(&mut self, client: &mut AsyncClient) -> Result<()> {
-        if self.asks_at.is_some_and(|at| at <= Instant::now()) {
-            let is_older = cluster_version(client).await? < EPOCHS_VERSION;
-            self.asks_at = is_older.then(|| Instant::now() + VERSION_EVERY);
-        }
-        Ok(())
-    }
-
-    /// Whether checkpoints may have the fields of cluster version 4.
-    pub(super) fn is_current(&self) -> bool {
-        self.asks_at.is_none()
     }
 
     /// What a checkpoint at this offset stores.
     pub(super) fn stored(&self, offset: i64) -> Option<i32> {
         let epoch = self.fetched.epoch_before(Offset(offset));
-        epoch.filter(|_| self.is_current()).map(|epoch| epoch.0)
+        epoch.map(|epoch| epoch.0)
     }
 }
 

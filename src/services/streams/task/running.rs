@@ -297,7 +297,6 @@ impl<'a> RunningTask<'a> {
         wait: Duration,
         output_bytes_max: usize,
     ) -> Result<()> {
-        Box::pin(self.epochs.learn_version(client)).await?;
         // A new consumer knows no end of the partition, so a silent leader does not make it idle.
         let mut consumer = client.consumer(ConsumerConfig {
             isolation: Isolation::ReadCommitted,
@@ -387,8 +386,7 @@ impl<'a> RunningTask<'a> {
         let mut slice = Slice::begin();
         let now = now_ms();
         let is_source = self.spec.is_source(self.spec.stage);
-        let notes_place =
-            is_source && self.epochs.is_current() && self.spec.plan.drops_only_repeats();
+        let notes_place = is_source && self.spec.plan.drops_only_repeats();
         loop {
             let engine = &mut self.engine;
             let output = &mut self.output;
@@ -503,7 +501,7 @@ impl<'a> RunningTask<'a> {
     /// Puts into the checkpoint what the readers of the sink need. See `upstream.rs`.
     fn note_progress(&mut self, status: &TaskStatus) {
         let plan = &self.spec.plan;
-        if !self.epochs.is_current() || self.spec.stage + 1 < plan.stages().len() {
+        if self.spec.stage + 1 < plan.stages().len() {
             return;
         }
         if plan.has_result_times() {

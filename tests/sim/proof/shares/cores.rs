@@ -8,7 +8,7 @@ use streambus_proto::messages::alter_client_quotas_request::{EntityData, EntryDa
 use streambus_shards::sim::Kill;
 
 use super::*;
-use crate::rig::{PARTITIONS, clustered, of_releases};
+use crate::rig::{PARTITIONS, clustered};
 
 /// Runs a scenario with each partition on a core of its own, and then on a node of its own.
 fn on_many_brokers(body: impl AsyncFnOnce(Rc<Rig>) + Copy + 'static) {
@@ -322,15 +322,13 @@ async fn release_two(rig: &Rig) {
 
 #[test]
 fn a_delay_that_is_over_stays_over_in_an_idle_partition() {
-    for version in [3, 4] {
-        of_releases(0, [version; 3], |rig| {
-            from_the_start(rig, async |rig| {
-                release_two(&rig).await;
-                sleep(100 * SECOND).await;
-                assert_eq!(rig.worker("two").await.take(9).await, counted(0..2, 2));
-            })
-        });
-    }
+    clustered(0, 3, |rig| {
+        from_the_start(rig, async |rig| {
+            release_two(&rig).await;
+            sleep(100 * SECOND).await;
+            assert_eq!(rig.worker("two").await.take(9).await, counted(0..2, 2));
+        })
+    });
 }
 
 #[test]

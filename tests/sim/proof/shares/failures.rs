@@ -5,7 +5,7 @@ use streambus_shards::sim::Kill;
 
 use super::*;
 use crate::caching::cached;
-use crate::rig::{PARTITIONS, clustered, of_releases, one_lane};
+use crate::rig::{PARTITIONS, clustered, one_lane};
 
 /// Leaves holes of each kind. They must be the same after `change`.
 async fn survives(rig: &Rig, first: i64, change: impl AsyncFnOnce()) {
@@ -220,28 +220,4 @@ fn records_that_replace_a_lost_cache_are_delivered() {
             })
         },
     );
-}
-
-#[test]
-fn share_groups_wait_for_cluster_version_3() {
-    of_releases(0, [3, 3, 2], |rig| {
-        from_the_start(rig, async |rig| {
-            let mut early = ShareMember::new(rig.connect(CORE_PORT), "one", TOPIC);
-            let delay = rig
-                .client
-                .set(GROUP, ("share.redelivery.delay.ms", "1"))
-                .await;
-            let codes = [
-                refusal(early.exchange(0, &[], 1).await),
-                refusal(early.heartbeat(0).await),
-                refusal(delay),
-            ];
-            assert_eq!(codes, [ErrorCode::UnsupportedVersion; 3]);
-            rig.install(rig.nth(2), 1, 3).await.unwrap();
-            assert_eq!(rig.finalize(3).await, None);
-            sleep(10 * SECOND).await;
-            rig.put(0, 0..1).await;
-            assert_eq!(rig.worker("one").await.take(1).await, [(0, 1)]);
-        })
-    });
 }

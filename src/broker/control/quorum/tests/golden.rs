@@ -1,4 +1,4 @@
-//! The bytes of the frames that control threads send each other in cluster version 1.
+//! The bytes of the frames that control threads send each other.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -4,10 +4,8 @@
 //! them asks the controller to elect this follower: see [`super::super::checks`]. That is not
 //! possible once the leader has committed other records at those offsets. The follower then keeps
 //! its log and stays out of the ISR, until an operator chooses between the two logs.
-//!
-//! This needs cluster version 2. Before it, the metadata do not say that an election was unclean.
 
-use streambus_metadata::{SECOND_VERSION, SIXTH_VERSION};
+use streambus_metadata::SIXTH_VERSION;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::mirror::MirrorState;
@@ -37,10 +35,9 @@ impl FollowerSide {
         if hosted.mirror.state == MirrorState::Cutting {
             return None;
         }
-        let is_known = self.image.with(|image| image.version()) >= SECOND_VERSION;
         let is_whole = hosted.is_whole(&self.image, key);
         let end = hosted.rewound(&self.image, key, hosted.partition.high_watermark());
-        (is_known && is_whole).then(|| CommittedLog {
+        is_whole.then(|| CommittedLog {
             log_start: hosted.deleted_end(),
             tail: hosted.tail_at(key, end),
         })

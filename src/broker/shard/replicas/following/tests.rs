@@ -253,31 +253,25 @@ fn committed_records_are_cut_only_for_retention_or_after_an_unclean_election() {
         epoch: LeaderEpoch(2),
         end: Offset(0),
     };
-    const VERSION: Change = Change::VersionFinalized { version: 2 };
     fn unclean(key: PartitionKey, epoch: i32) -> Vec<Change> {
         let leader_epoch = LeaderEpoch(epoch);
         let election = UncleanElection { leader_epoch };
-        vec![VERSION, Change::put((key.topic, key.index), election)]
+        vec![Change::put((key.topic, key.index), election)]
     }
     fn allowed(key: PartitionKey) -> Vec<Change> {
         let configs = [("unclean.leader.election.enable".into(), "true".into())].into();
-        vec![
-            VERSION,
-            Change::TopicConfigsSet {
-                id: key.topic,
-                configs,
-            },
-        ]
+        vec![Change::TopicConfigsSet {
+            id: key.topic,
+            configs,
+        }]
     }
     const fn starts_at(offset: i64) -> Overlap {
         Overlap::Nothing(Offset(offset))
     }
-    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], SHORTER, false));
-    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], starts_at(1), false));
-    on_a_core(|shard| is_cut(shard, |_| vec![VERSION], starts_at(5), true));
+    on_a_core(|shard| is_cut(shard, |_| Vec::new(), SHORTER, false));
+    on_a_core(|shard| is_cut(shard, |_| Vec::new(), starts_at(1), false));
+    on_a_core(|shard| is_cut(shard, |_| Vec::new(), starts_at(5), true));
     on_a_core(|shard| is_cut(shard, |key| unclean(key, 2), SHORTER, false));
     on_a_core(|shard| is_cut(shard, |key| unclean(key, 3), SHORTER, true));
     on_a_core(|shard| is_cut(shard, allowed, SHORTER, true));
-    // Version 1 does not know its unclean elections.
-    on_a_core(|shard| is_cut(shard, |_| Vec::new(), SHORTER, true));
 }

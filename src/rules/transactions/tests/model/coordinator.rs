@@ -35,14 +35,6 @@ pub(super) struct Coordinator {
     ids: Numbers,
 }
 
-/// The cluster gets version 4 with its second coordinator.
-fn settings(epoch: LeaderEpoch) -> TransactionSettings {
-    TransactionSettings {
-        adds_early: epoch.0 > 0,
-        ..TransactionSettings::default()
-    }
-}
-
 fn name(id: usize) -> String {
     format!("id {id}")
 }
@@ -54,7 +46,7 @@ fn number(name: &str) -> usize {
 impl Coordinator {
     pub(super) fn new() -> Coordinator {
         Coordinator {
-            transactions: Transactions::new(settings(LeaderEpoch(0)), LeaderEpoch(0)),
+            transactions: Transactions::new(TransactionSettings::default(), LeaderEpoch(0)),
             epoch: LeaderEpoch(0),
             log: Vec::new(),
             committed: 0,
@@ -187,7 +179,7 @@ impl Coordinator {
     }
 
     fn reloaded(&self) -> Transactions {
-        let mut reloaded = Transactions::new(settings(self.epoch), self.epoch);
+        let mut reloaded = Transactions::new(TransactionSettings::default(), self.epoch);
         for (offset, record) in (0..).zip(&self.log) {
             let value = record.value.as_deref();
             let replayed = reloaded.replay(Offset(offset), record.epoch, &record.key, value);
