@@ -14,7 +14,7 @@ from control_plane import CHART, Refused, condition, path_of, resource, run, wai
 from pods import Pod, Pods
 
 Json = dict[str, Any]
-RELEASED_CLUSTER_VERSION, CLUSTER_VERSION = 4, 5
+RELEASED_CLUSTER_VERSION, CLUSTER_VERSION = 5, 6
 # All nodes share this machine's CPUs and disk, so they get small files and patient timeouts.
 SMALL = {
     # The operator must not depend on a slow probe.

@@ -62,16 +62,13 @@ class Soak:
 
     def _run(self) -> int:
         supervisor = self._supervisor
-        with supervisor.disturbance("the loads of cluster version 2 start"):
-            self._workload.start_version_2(self._options.seed)
-        # Each load that the release can carry goes through the upgrade.
-        released = version(self._beds["east"]) if self._options.released else None
-        for needed, start in ((3, self._workload.start_version_3), (4, self._workload.start_version_4)):
-            if released == needed - 1:
-                self._upgrade()
-            with supervisor.disturbance(f"the loads of cluster version {needed} start"):
-                start()
-        if released and released >= 4:
+        with supervisor.disturbance("the loads of the services start"):
+            self._workload.start_services(self._options.seed)
+        with supervisor.disturbance("the loads with caching and share groups start"):
+            self._workload.start_queues()
+        with supervisor.disturbance("the loads with tiers and majority commits start"):
+            self._workload.start_tiers()
+        if self._options.released:
             self._upgrade()
         levels = Levels(supervisor, self._beds, self._store, self._logs / "samples.csv")
         supervisor.start(Chore("samples", 5, levels.sample), Chore("metrics", 10, levels.scrape))

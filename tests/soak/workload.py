@@ -44,8 +44,8 @@ class Workload:
         self._supervisor.start(Reader(f"reader of {stream.topic}", self._east.operator, stream),
                                Reader(f"mirror of {stream.topic}", west, stream))
 
-    def start_version_2(self, seed: int) -> None:
-        """What cluster version 2 has."""
+    def start_services(self, seed: int) -> None:
+        """The basic loads, with those of schemas, queries and links."""
         operator, tenant, start = self._east.operator, self._east.tenant, self._supervisor.start
         schema = json.loads(expect(operator, "POST /registry/subjects/payments-value/versions", {"schema": SCHEMA}))
         self._create(operator, "events")
@@ -79,8 +79,8 @@ class Workload:
               Chore("old records", 10, self._chores.reread), Chore("backups", 25, self._chores.back_up),
               Chore("REST", 5, self._chores.use_rest))
 
-    def start_version_3(self) -> None:
-        """What needs cluster version 3."""
+    def start_queues(self) -> None:
+        """The loads with write caching and share groups."""
         operator, tenant = self._east.operator, self._east.tenant
         self._chores.may_prune = True
         self._create(operator, "ticks", "write.caching=true")
@@ -99,8 +99,8 @@ class Workload:
         self._supervisor.start(*(ShareMember(tenant, jobs, handled, ends, lifetime_s) for lifetime_s in LIFETIMES_S),
                                LetterReader(tenant, jobs))
 
-    def start_version_4(self) -> None:
-        """What needs cluster version 4."""
+    def start_tiers(self) -> None:
+        """The loads with tiered storage and majority commits."""
         operator, majority = self._east.operator, "commit.quorum=majority"
         tiers = ("remote.storage.enable=true", f"local.retention.ms={LOCAL_RETENTION_S * 1_000}")
         operator.run("cluster", "config", "set", f"internal.topics.{majority}")

@@ -72,7 +72,7 @@ ALLOWED = [
             r".*\.error_message", "the message has the remedy"),
     Allowed("DescribeConfigs", "broker, all",
             r".*\[group\.(consumer\.(min\.)?heartbeat\.interval\.ms|coordinator\.rebalance\.protocols)\].*\.value",
-            "heartbeats are cheap here, so groups move sooner; streams groups need only cluster version 5"),
+            "heartbeats are cheap here, so groups move sooner; streams groups are always on"),
     Allowed("DescribeConfigs", "broker, all", r".*\[replica\.lag\.time\.max\.ms\].*\.value",
             "producers wait 10 s for a copy that hangs, not 30"),
     Allowed("DeleteRecords", "compacted only", r".*\.partitions\[9\]\.error_code",

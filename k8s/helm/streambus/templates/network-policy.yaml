@@ -10,7 +10,6 @@ spec:
   podSelector: {{ toJson $own.podSelector }}
   policyTypes: [Ingress]
   ingress:
-    # All ports: in cluster version 1, the system chooses those for replication.
     - from: [{{ toJson $own }}]
     - from: {{ append .Values.networkPolicy.clients $test | toJson }}
       ports:
