@@ -39,7 +39,7 @@ pub struct NodePlan {
     pub pin: bool,
     /// How long an idle core looks for work before it sleeps. Waking a sleeping core takes tens of
     /// microseconds. See `spin` for the conditions. Ignored if cores share CPUs, because they would
-    /// take time from each other.
+    /// take time from each other. With [`POLL`](crate::POLL), the cores never sleep, pinned or not.
     pub spin: Duration,
 }
 
@@ -96,6 +96,7 @@ where
         let own_cpus = plan.cores <= cpus.len();
         let (placement, spin) = match cpus.get(core) {
             Some(cpu) if plan.pin && own_cpus => (Placement::Fixed(*cpu), plan.spin),
+            _ if plan.spin == spin::POLL => (Placement::Unbound, plan.spin),
             _ => (Placement::Unbound, Duration::ZERO),
         };
         let body = body.clone();

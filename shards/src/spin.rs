@@ -8,6 +8,8 @@
 //! * while it has paid off recently: enough of the last waits were short, and few were long,
 //! * while no other thread waits for the CPU.
 //!
+//! With the limit [`POLL`], none of these conditions applies, and the core never sleeps.
+//!
 //! Our own executor calls [`before_sleep`]. glommio's `spin_before_park` would look after every
 //! wake-up, so it is off. Instead, the task in this file runs when no other task of its queue is
 //! ready, unless a background task has just run. It checks the mesh, the ring for files and the
@@ -30,6 +32,9 @@ use crate::task::{Queue, Task, spawn_in};
 use crate::time::{Instant, now};
 use crate::uring::Uring;
 use crate::usage;
+
+/// The time to look for work of a core that never sleeps.
+pub const POLL: Duration = Duration::MAX;
 
 /// The time between two checks of the sockets, each of which is a system call. Another core often
 /// answers sooner.
@@ -84,7 +89,7 @@ impl Payoff {
     fn record(&mut self, wait: Duration, limit: Duration) {
         let add = |waits: &mut u16, bound| *waits = (*waits << 1) | u16::from(wait <= bound);
         add(&mut self.short, limit);
-        add(&mut self.near, limit * 2);
+        add(&mut self.near, limit.saturating_mul(2));
     }
 
     /// A core that often sleeps does not look: the kernel takes its CPU for a free one, and wakes
@@ -137,10 +142,10 @@ pub(crate) fn before_sleep(next_timer: Option<Instant>, look: impl Fn() -> bool)
         return false;
     };
     let began = now();
-    if spin.came.replace(false) {
+    if spin.came.replace(false) || spin.polls() {
         spin.idle_since.set(Some(began));
     }
-    let may_look = spin.payoff.get().pays() && !heartbeat::shares_cpu();
+    let may_look = spin.polls() || spin.pays();
     let Some(since) = spin.idle_since.get().filter(|_| may_look) else {
         return false;
     };
@@ -150,9 +155,10 @@ pub(crate) fn before_sleep(next_timer: Option<Instant>, look: impl Fn() -> bool)
         // Both each time, or a busy neighbour could keep the sockets waiting.
         let from_cores = spin.looks.borrow().iter().any(|look| look());
         let found = look() || from_cores;
-        if !found && (FileThreads::are_working() || Uring::unfinished() > 0) {
+        if !found && (spin.polls() || FileThreads::are_working() || Uring::unfinished() > 0) {
             // The thread whose job this core waits for may need this CPU. So does the kernel's
-            // worker that ends a synced write, if the disk interrupts this CPU.
+            // worker that ends a synced write, if the disk interrupts this CPU. A core that polls
+            // has no other moment at which it leaves its CPU.
             std::thread::yield_now();
         }
         at = spun_since(at);
@@ -240,6 +246,14 @@ impl Drop for Turn {
 }
 
 impl Spin {
+    fn polls(&self) -> bool {
+        self.limit == POLL
+    }
+
+    fn pays(&self) -> bool {
+        self.payoff.get().pays() && !heartbeat::shares_cpu()
+    }
+
     fn work_came(&self) {
         if let Some(since) = self.idle_since.take() {
             let mut payoff = self.payoff.get();
@@ -256,7 +270,7 @@ impl Spin {
     async fn run(self: Rc<Self>) {
         loop {
             poll_fn(|cx| {
-                if self.came.get() {
+                if self.came.get() || self.polls() {
                     return Poll::Ready(());
                 }
                 self.waker.set(Some(cx.waker().clone()));
@@ -266,7 +280,7 @@ impl Spin {
             while others_ran().await {}
             self.came.set(false);
             self.idle_since.set(Some(now()));
-            if self.may_look() {
+            if self.polls() || self.may_look() {
                 self.look().await;
             }
         }
@@ -274,9 +288,7 @@ impl Spin {
 
     fn may_look(&self) -> bool {
         let ran = BACKGROUND_RAN.get();
-        self.payoff.get().pays()
-            && ran.is_none_or(|ran| ran.elapsed() >= BACKGROUND_PAUSE)
-            && !heartbeat::shares_cpu()
+        self.pays() && ran.is_none_or(|ran| ran.elapsed() >= BACKGROUND_PAUSE)
     }
 
     /// Looks until there is work or the time is up.
@@ -299,6 +311,9 @@ impl Spin {
                 let woke = Sockets::wake_own();
                 at = spun_since(at);
                 if !woke {
+                    if self.polls() {
+                        std::thread::yield_now();
+                    }
                     continue;
                 }
             }

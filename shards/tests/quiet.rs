@@ -9,7 +9,7 @@ use std::task::{Poll, Waker};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use streambus_shards::{CoreContext, NodePlan, run_node, sleep};
+use streambus_shards::{CoreContext, NodePlan, POLL, Queue, run_node, sleep, spawn_in};
 
 mod backends;
 
@@ -60,6 +60,36 @@ fn a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat() {
     .unwrap();
     let looking = spin * wakes;
     assert!(taken[0] < looking / 4, "{:?} of CPU", taken[0]);
+}
+
+/// How often the calling thread has gone to sleep.
+fn sleeps_of_thread() -> u32 {
+    let status = fs::read_to_string("/proc/thread-self/status").unwrap();
+    let mut lines = status.lines();
+    let count = lines.find_map(|line| line.strip_prefix("voluntary_ctxt_switches:"));
+    count.unwrap().trim().parse().unwrap()
+}
+
+#[test]
+fn a_core_that_polls_never_sleeps_and_serves_all_its_queues() {
+    // Proves it for a core that is not pinned, and that gets no work from outside.
+    let wakes = 20;
+    let plan = NodePlan {
+        cores: 1,
+        pin: false,
+        spin: POLL,
+    };
+    backends::is_on_glommio();
+    let sleeps = run_node(&plan, move |_: CoreContext<(), ()>| async move {
+        let before = sleeps_of_thread();
+        for _ in 0..wakes {
+            spawn_in(Queue::Background, sleep(Duration::from_millis(10))).await;
+        }
+        sleeps_of_thread() - before
+    })
+    .unwrap();
+    // A page fault or a lock of the kernel may count too.
+    assert!(sleeps[0] < wakes / 4, "it slept {} times", sleeps[0]);
 }
 
 /// What the core and the test share.

@@ -252,7 +252,11 @@ pub fn run(
     let plan = NodePlan {
         cores,
         pin,
-        spin: Duration::from_micros(config.node.spin_us),
+        spin: if config.node.poll {
+            streambus_shards::POLL
+        } else {
+            Duration::from_micros(config.node.spin_us)
+        },
     };
     let preparing = async {
         if roles.control != config.node.control_cpu {
@@ -274,7 +278,7 @@ fn take_cpus(config: &Config) -> Result<CorePlan, NodeError> {
     let plan = CorePlan::here(config);
     plan.check(Topology::here())
         .map_err(|refusal| NodeError::Machine(refusal.0))?;
-    if plan.has_lost_pinning(&config.node) {
+    if plan.has_lost_pinning(&config.node) && !config.node.poll {
         tracing::warn!(
             cores = plan.cores,
             cpus = plan.cpus,

@@ -71,6 +71,11 @@ section! {
         // 50, and 0.26 ms with 200.
         spin_us: u64 = 200, Between(0, 10_000), File,
             Tested("a_core_does_not_look_for_work_after_a_timer_or_a_heartbeat");
+        /// Whether the cores look for work all the time, and never sleep. No request then waits for
+        /// a core to wake, but each core keeps a CPU busy, also without load. Give them CPUs of
+        /// their own with `node.cpus`. `node.spin_us` then has no effect.
+        poll: bool = false, Any, File,
+            Tested("a_core_that_polls_never_sleeps_and_serves_all_its_queues");
         /// How the cores do their I/O: "uring" is the fastest, "epoll" also works where a container
         /// forbids that, and "auto" tries them in this order. "glommio" is "uring" with glommio's
         /// executor. Records are equally durable.
