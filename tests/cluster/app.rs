@@ -11,6 +11,7 @@ mod metrics;
 #[path = "../../proto/client/examples/orders.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod orders;
+mod polling;
 mod positions;
 mod quiet;
 mod silent_leader;

@@ -37,6 +37,7 @@ impl Transport for BlockingTcp {
 struct BlockingStream {
     stream: TcpStream,
     write_timeout: Duration,
+    polls: bool,
 }
 
 /// The kernel takes no zero timeout: this is the shortest.
@@ -63,6 +64,7 @@ impl BlockingStream {
                     return Ok(BlockingStream {
                         stream,
                         write_timeout: timeout.max(TIMEOUT_MIN),
+                        polls: false,
                     });
                 }
                 Err(cause) => last = Some(cause),
@@ -115,7 +117,7 @@ impl BlockingStream {
     ) -> Result<(), TransportError> {
         let left = wait.checked_sub(since.elapsed());
         let left = left.ok_or(TransportError::TimedOut)?;
-        await_sockets(&[self.stream.as_fd()], wanted, left);
+        await_sockets(&[self.stream.as_fd()], wanted, left, self.polls);
         Ok(())
     }
 }
@@ -143,6 +145,10 @@ impl Stream for BlockingStream {
 
     fn set_write_timeout(&mut self, timeout: Duration) {
         self.write_timeout = timeout.max(TIMEOUT_MIN);
+    }
+
+    fn set_polling(&mut self, polls: bool) {
+        self.polls = polls;
     }
 }
 

@@ -30,6 +30,7 @@ pub(crate) struct LinkConfig {
     pub(crate) client_id: String,
     pub(crate) connect_timeout: Duration,
     pub(crate) connection: ConnectionConfig,
+    pub(crate) poll: bool,
 }
 
 #[derive(Debug)]
@@ -44,6 +45,8 @@ pub(crate) struct Link {
     paused_until_ms: u64,
     /// Set while a frame is written. If that is cancelled, no other frame can follow.
     is_writing: bool,
+    /// Whether waits for it poll instead of sleeping.
+    polls: bool,
     connection: Connection,
     versions: Versions,
     client_id: String,
@@ -89,6 +92,7 @@ impl Link {
             heard_ms: 0,
             paused_until_ms: 0,
             is_writing: false,
+            polls: config.poll,
             connection: Connection::new(config.connection),
             versions: Versions::default(),
             client_id: config.client_id.clone(),
@@ -97,6 +101,7 @@ impl Link {
             early_max: config.connection.in_flight_max,
             renewal: None,
         };
+        link.stream.set_polling(config.poll);
         let asked = link.ask_versions(API_VERSIONS_FIRST).await?;
         Ok((link, asked))
     }

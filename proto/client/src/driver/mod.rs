@@ -50,7 +50,7 @@ mod share_consumer;
 mod share_groups;
 mod share_member;
 #[cfg(feature = "tokio-transports")]
-mod tcp;
+pub(crate) mod tcp;
 mod tenants;
 mod tiers;
 mod transactional;
@@ -130,6 +130,10 @@ pub struct ClientConfig {
     pub patience: Duration,
     /// The bounds of each connection.
     pub connection: ConnectionConfig,
+    /// Whether a wait for a broker polls the TCP connections instead of sleeping. That saves the
+    /// wake-up of the thread, and keeps a CPU busy. With tokio, it is the runtime's thread that
+    /// polls, so use a runtime of one thread.
+    pub poll: bool,
 }
 
 impl Default for ClientConfig {
@@ -139,6 +143,7 @@ impl Default for ClientConfig {
             connect_timeout: Duration::from_secs(10),
             patience: Duration::from_secs(30),
             connection: ConnectionConfig::default(),
+            poll: false,
         }
     }
 }
@@ -149,6 +154,7 @@ impl ClientConfig {
             client_id: self.client_id.clone(),
             connect_timeout: self.connect_timeout,
             connection: self.connection,
+            poll: self.poll,
         }
     }
 }

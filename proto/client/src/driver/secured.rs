@@ -90,6 +90,7 @@ pub async fn open(
             request_timeout_ms: u64::try_from(timeout.as_millis()).unwrap_or(u64::MAX),
             ..ConnectionConfig::default()
         },
+        poll: false,
     };
     let link = Link::open(transport, host, port, &config, Clock::start(transport)).await?;
     Ok(link.into_stream())
@@ -239,5 +240,9 @@ impl Stream for TlsStream {
 
     fn set_write_timeout(&mut self, timeout: Duration) {
         self.inner.set_write_timeout(timeout);
+    }
+
+    fn set_polling(&mut self, polls: bool) {
+        self.inner.set_polling(polls);
     }
 }

@@ -17,6 +17,7 @@ pub struct Tcp;
 struct TokioStream {
     stream: TcpStream,
     write_timeout: Duration,
+    polls: bool,
 }
 
 impl Transport for Tcp {
@@ -32,6 +33,7 @@ impl Transport for Tcp {
             Ok(Box::new(TokioStream {
                 stream,
                 write_timeout: within,
+                polls: false,
             }) as Box<dyn Stream>)
         })
     }
@@ -73,6 +75,22 @@ pub(super) async fn within<T>(
     done.map_err(|_| TransportError::TimedOut)?.map_err(moved)
 }
 
+/// Awaits `future`. With `polls`, the runtime meanwhile checks its sockets instead of sleeping.
+pub(crate) async fn polling<T>(polls: bool, future: impl Future<Output = T>) -> T {
+    let keep_awake = async {
+        loop {
+            // Unlike a plain wake, this lets the runtime check its sockets before the next poll.
+            tokio::task::yield_now().await;
+            std::thread::yield_now();
+        }
+    };
+    tokio::select! {
+        biased;
+        done = future => done,
+        never = keep_awake, if polls => never,
+    }
+}
+
 impl Stream for TokioStream {
     fn write<'a>(&'a mut self, parts: &'a [&'a [u8]]) -> Pending<'a, Result<(), TransportError>> {
         Box::pin(async move {
@@ -98,7 +116,7 @@ impl Stream for TokioStream {
         Box::pin(async move {
             // Unlike `try_read`, this takes a short read as proof that the socket is empty. That
             // saves a system call after each answer.
-            match within(wait, self.stream.read(space)).await? {
+            match polling(self.polls, within(wait, self.stream.read(space))).await? {
                 0 => Err(TransportError::Closed),
                 count => Ok(count),
             }
@@ -115,5 +133,9 @@ impl Stream for TokioStream {
 
     fn set_write_timeout(&mut self, timeout: Duration) {
         self.write_timeout = timeout;
+    }
+
+    fn set_polling(&mut self, polls: bool) {
+        self.polls = polls;
     }
 }

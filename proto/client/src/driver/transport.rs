@@ -73,6 +73,11 @@ pub trait Stream: Debug + Send + Sync {
     fn set_write_timeout(&mut self, timeout: Duration) {
         let _ = timeout;
     }
+
+    /// Sets whether further waits poll instead of sleeping. A stream may ignore this.
+    fn set_polling(&mut self, polls: bool) {
+        let _ = polls;
+    }
 }
 
 /// How to find out that a stream has more bytes.
@@ -87,13 +92,28 @@ pub enum Readiness<'s> {
     Unknown,
 }
 
-/// Blocks until any socket is ready or has failed, at most for `wait`. A signal ends it early.
-pub(crate) fn await_sockets(sockets: &[BorrowedFd<'_>], wanted: PollFlags, wait: Duration) {
+/// Blocks until any socket is ready or has failed, at most for `wait`. A signal ends it early. With
+/// `polls`, the thread does not sleep meanwhile.
+pub(crate) fn await_sockets(
+    sockets: &[BorrowedFd<'_>],
+    wanted: PollFlags,
+    wait: Duration,
+    polls: bool,
+) {
     let polled = sockets.iter().map(|socket| PollFd::new(socket, wanted));
+    let mut polled: Vec<_> = polled.collect();
+    if polls {
+        let began = Instant::now();
+        while poll(&mut polled, Some(&Timespec::default())) == Ok(0) && began.elapsed() < wait {
+            // The kernel's workers or a local broker may need this CPU for the answer.
+            std::thread::yield_now();
+        }
+        return;
+    }
     // Some systems count the time in 31 bits of milliseconds.
     let wait = Timespec::try_from(wait.min(Duration::from_hours(24))).ok();
     // The read or write that follows reports a failure.
-    let _ = poll(&mut polled.collect::<Vec<_>>(), wait.as_ref());
+    let _ = poll(&mut polled, wait.as_ref());
 }
 
 /// Why bytes could not be moved.

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use super::ProducerHub;
+use crate::driver::tcp::polling;
 use crate::engine::sender::Sender;
 use crate::engine::{Line, Turn, lock};
 use crate::producer::{Delivery, DeliveryError};
@@ -24,7 +25,8 @@ impl ProducerTask {
             tokio::select! {
                 biased;
                 () = hub.network.exchange(self.sender.lines().collect(), turn) => {}
-                () = hub.wake.notified() => {}
+                // An idle producer waits for no broker, but for a record from another thread.
+                () = polling(hub.network.config.poll, hub.wake.notified()) => {}
             }
         }
     }

@@ -23,7 +23,8 @@ pub(crate) fn await_any(mut links: Vec<&mut Link>, wait: Duration) -> Pending<'_
             .collect::<Option<Vec<_>>>()
             .filter(|it| !it.is_empty())
         {
-            return await_sockets(&sockets, rustix::event::PollFlags::IN, wait);
+            let polls = links.iter().any(|link| link.polls);
+            return await_sockets(&sockets, rustix::event::PollFlags::IN, wait, polls);
         }
         if links.len() == 1 || kinds().all(|kind| matches!(kind, Readiness::Wakes)) {
             let reads = links.into_iter().map(|link| Box::pin(link.listen(wait)));
