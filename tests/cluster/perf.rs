@@ -219,6 +219,24 @@ fn a_broker_that_is_not_warm_gets_no_verdict() {
 }
 
 #[test]
+fn a_run_says_which_side_polls() {
+    let home = tempfile::tempdir().unwrap();
+    for (arguments, expected) in [
+        ("streambus --poll", [true, true]),
+        ("streambus,node.cores=1", [false, false]),
+    ] {
+        let words = format!(
+            "run end-to-end --start {arguments} --warm-up 0 --duration 300ms --rate 100 \
+             --partitions 1 --no-probe"
+        );
+        let run = &perf(home.path(), &words)["runs"][0];
+        assert!(positive(&run["verified_records"]), "{run}");
+        let polls = ["client_polls", "broker_polls"].map(|side| &run["conditions"][side]);
+        assert_eq!(polls, expected, "{run}");
+    }
+}
+
+#[test]
 fn a_noisy_neighbour_is_measured_as_another_tenant() {
     let home = tempfile::tempdir().unwrap();
     let words = "run noisy-neighbour --start streambus,node.cores=1,node.spin_us=0 --warm-up 0 \

@@ -36,16 +36,18 @@ impl Endpoint {
     }
 
     pub(crate) fn client(&self) -> Result<Client, ClientError> {
-        self.client_at(&self.bootstrap, REQUEST_TIMEOUT)
+        self.client_at(&self.bootstrap, REQUEST_TIMEOUT, false)
     }
 
     pub(crate) fn client_at(
         &self,
         bootstrap: &str,
         timeout: Duration,
+        poll: bool,
     ) -> Result<Client, ClientError> {
         let mut config = ClientConfig {
             client_id: CLIENT_ID.to_owned(),
+            poll,
             ..ClientConfig::default()
         };
         config.connection.request_timeout_ms = timeout.as_millis() as u64;

@@ -155,13 +155,19 @@ pub(crate) struct PauseWatch {
     disk: Option<JoinHandle<Option<Spans>>>,
 }
 
+/// The CPUs that the calling thread may use.
+pub(crate) fn own_cpus() -> Vec<usize> {
+    let allowed = sched_getaffinity(None);
+    let is_allowed = |cpu: &usize| allowed.is_ok_and(|set| set.is_set(*cpu));
+    (0..CpuSet::MAX_CPU).filter(is_allowed).collect()
+}
+
 impl PauseWatch {
     /// `dir` is a folder on the disk to watch.
     pub(crate) fn start(origin: Instant, dir: Option<&Path>) -> PauseWatch {
         let stop = Arc::<AtomicBool>::default();
-        let allowed = sched_getaffinity(None);
         let named = |name: &str| thread::Builder::new().name(name.to_owned());
-        let cpus = (0..CpuSet::MAX_CPU).filter(|cpu| allowed.is_ok_and(|set| set.is_set(*cpu)));
+        let cpus = own_cpus().into_iter();
         let cpus = cpus.take(WATCHED_CPUS_MAX).filter_map(|cpu| {
             let stop = Arc::clone(&stop);
             let watcher = move || {

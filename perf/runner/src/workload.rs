@@ -141,6 +141,9 @@ pub(crate) struct Connecting {
     /// If set, a client looks for the leaders again once an answer takes this long.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) timeout_ms: Option<u32>,
+    /// Whether producers and consumers poll instead of sleeping.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) polls: bool,
 }
 
 impl Workload {

@@ -114,6 +114,10 @@ macro_rules! with_shared_flags {
             /// and in a comparison as many as the side with the most brokers has)
             #[argh(option)]
             client_connections: Option<u32>,
+            /// let the runner's clients poll instead of sleeping, and also a StreamBus that this
+            /// command starts; that gets half of the CPUs
+            #[argh(switch)]
+            poll: bool,
             /// all (the default) or 1
             #[argh(option, from_str_fn(units::acks))]
             acks: Option<i16>,
@@ -459,6 +463,7 @@ impl SharedFlags {
         set(&mut workload.consume.readers, self.readers);
         set(&mut workload.consume.consumers, self.consumers);
         workload.connections.each_client = self.client_connections;
+        workload.connections.polls = self.poll && self.client.is_none();
         workload.consume.in_groups |= self.groups;
         workload.consume.in_share_groups |= self.share_groups;
         workload.consume.record_limit = self.record_limit;

@@ -22,6 +22,7 @@ use crate::run::{Plan, Runner, Subject};
 use crate::scenarios::{Fault, Scenario, Stress};
 use crate::sink::{Discard, Sink};
 use crate::stages;
+use crate::stalls::own_cpus;
 
 /// The probe before a run has seven tests of this length.
 const QUICK_PROBE: Duration = Duration::from_millis(150);
@@ -320,6 +321,9 @@ impl Session {
         if stress == Some(Stress::NoisyTenant) {
             recipe.tenants = &crate::run::TENANTS;
         }
+        if self.flags.poll {
+            recipe.let_poll(nodes, &own_cpus());
+        }
         let subject = LocalCluster::start(&self.runner, &recipe, nodes, self.dir(), security)?;
         Ok(Subject { disk, ..subject })
     }
@@ -433,6 +437,7 @@ pub(super) fn discarding() -> Result<(Subject, Sink), PerfError> {
     let subject = Subject {
         name: "discard".to_owned(),
         keeps_records: false,
+        polls: Some(false),
         ..Subject::running(Endpoint::plain(sink.address.to_string()))
     };
     Ok((subject, sink))

@@ -195,6 +195,7 @@ impl LocalCluster {
             name: recipe.name.clone(),
             admins,
             cluster: Some(cluster),
+            polls: Some(recipe.polls()),
             ..running
         })
     }

@@ -4,6 +4,8 @@ use std::path::PathBuf;
 
 use argh::FromArgValue;
 
+const POLL: &str = "node.poll";
+
 /// A broker that runs, or one to start.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Target {
@@ -26,6 +28,38 @@ pub(crate) struct Recipe {
     pub(crate) tenants: &'static [&'static str],
     /// Whether the nodes reach each other through relays.
     pub(crate) has_relays: bool,
+}
+
+impl Recipe {
+    fn value_of(&self, name: &str) -> Option<&str> {
+        let mut settings = self.settings.iter().rev();
+        settings.find_map(|it| it.strip_prefix(name)?.strip_prefix('='))
+    }
+
+    /// Whether its nodes never sleep.
+    pub(crate) fn polls(&self) -> bool {
+        self.value_of(POLL) == Some("true")
+    }
+
+    /// Lets StreamBus poll. A single node gets the first half of `cpus`, because clients that poll
+    /// need the others. The user's own settings stay.
+    pub(crate) fn let_poll(&mut self, nodes: usize, cpus: &[usize]) {
+        if self.product != Product::StreamBus {
+            return;
+        }
+        if self.value_of(POLL).is_none() {
+            self.settings.push(format!("{POLL}=true"));
+        }
+        let placing = ["node.cores", "node.cpus", "node.pin", "node.control_cpu"];
+        let is_placed = placing.iter().any(|name| self.value_of(name).is_some());
+        let half: Vec<_> = cpus[..cpus.len() / 2]
+            .iter()
+            .map(usize::to_string)
+            .collect();
+        if nodes == 1 && !is_placed && !half.is_empty() {
+            self.settings.push(format!("node.cpus={}", half.join(",")));
+        }
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -82,6 +116,28 @@ pub(crate) fn is_address(text: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_broker_that_polls_leaves_half_of_the_cpus_and_keeps_its_settings() {
+        for (text, nodes, expected) in [
+            ("streambus", 1, "node.poll=true node.cpus=2,3"),
+            ("streambus", 3, "node.poll=true"),
+            ("streambus,node.cores=1", 1, "node.cores=1 node.poll=true"),
+            (
+                "streambus,node.poll=false",
+                1,
+                "node.poll=false node.cpus=2,3",
+            ),
+            ("kafka", 1, ""),
+        ] {
+            let Ok(Target::Start(mut recipe)) = Target::from_arg_value(text) else {
+                panic!("{text}");
+            };
+            recipe.let_poll(nodes, &[2, 3, 6, 7]);
+            assert_eq!(recipe.settings.join(" "), expected);
+            assert_eq!(recipe.polls(), expected.contains("poll=true"));
+        }
+    }
 
     #[test]
     fn a_target_is_an_address_or_a_recipe() {

@@ -67,7 +67,7 @@ fn poll(member: &mut GroupConsumer<'_>) -> Result<Vec<u32>, PerfError> {
 
 impl Group {
     fn take_part(&self, shared: &Shared, tally: &mut Tally, place: usize) -> Result<(), PerfError> {
-        let mut client = shared.endpoint.client()?;
+        let mut client = shared.cluster_client()?;
         let topics = [shared.job.topic.as_str()];
         let config = ConsumerConfig::default();
         let mut member = client.group_consumer(&self.name, &topics, Start::Latest, config);

@@ -4,7 +4,6 @@
 //! take turns, a batch each, unless the keys are random or a shape gives the order.
 
 use std::collections::BTreeMap;
-use std::thread::sleep;
 use std::time::Duration;
 
 use streambus_client::blocking::{Acks, BlockingProducer};
@@ -186,7 +185,7 @@ impl Producer<'_> {
             _ => NAP,
         };
         if self.flights.is_empty() {
-            sleep(wait);
+            self.shared.pause(wait);
             return Ok(true);
         }
         self.exchange(wait)

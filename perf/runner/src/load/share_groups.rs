@@ -124,7 +124,7 @@ pub(super) fn members(job: &Job, reader: u32) -> impl Iterator<Item = Work> + us
 
 impl ShareGroup {
     fn take_part(&self, shared: &Shared, tally: &mut Tally) -> Result<(), PerfError> {
-        let mut client = shared.endpoint.client()?;
+        let mut client = shared.cluster_client()?;
         let mut config = ShareConfig {
             wait_ms_max: WAIT_MS,
             ..ShareConfig::default()

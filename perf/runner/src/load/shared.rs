@@ -13,7 +13,7 @@ use streambus_client::partition::TopicPartition;
 
 use super::payload::{Lines, Payload};
 use super::{Job, Tally, Volume, Window};
-use crate::connect::{Endpoint, Routes, address_text};
+use crate::connect::{Endpoint, REQUEST_TIMEOUT, Routes, address_text};
 use crate::error::PerfError;
 use crate::stalls::{STALL_NS, Span};
 use crate::units::nanos;
@@ -116,12 +116,33 @@ impl Shared {
     ) -> Result<(Client, Vec<TopicPartition>), PerfError> {
         let leader = address_text(&self.routes.leaders[partitions[0] as usize]);
         let addresses = format!("{leader},{}", self.endpoint.bootstrap);
-        let mut client = self
-            .endpoint
-            .client_at(&addresses, self.job.workload.timeout())?;
+        let mut client =
+            self.endpoint
+                .client_at(&addresses, self.job.workload.timeout(), self.polls())?;
         let topic = client.wait_for_topic(&self.job.topic)?.name;
         let name = |index: &u32| TopicPartition::new(Arc::clone(&topic), index.cast_signed());
         Ok((client, partitions.iter().map(name).collect()))
+    }
+
+    /// A client for partitions of any leader.
+    pub(super) fn cluster_client(&self) -> Result<Client, PerfError> {
+        let endpoint = &self.endpoint;
+        Ok(endpoint.client_at(&endpoint.bootstrap, REQUEST_TIMEOUT, self.polls())?)
+    }
+
+    fn polls(&self) -> bool {
+        self.job.workload.connections.polls
+    }
+
+    /// Lets the time until a producer's next record pass.
+    pub(super) fn pause(&self, time: Duration) {
+        if !self.polls() {
+            return sleep(time);
+        }
+        let began = Instant::now();
+        while began.elapsed() < time {
+            std::thread::yield_now();
+        }
     }
 
     /// Ends all threads. The first failure is the one that is reported.

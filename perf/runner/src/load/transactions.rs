@@ -1,6 +1,5 @@
 //! A producer that writes in transactions. A record counts as acknowledged at the commit.
 
-use std::thread::sleep;
 use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
@@ -33,7 +32,7 @@ pub(super) fn produce(
         record_bytes_max: job.workload.records.bytes_max as usize + (1 << 10),
         ..ProducerConfig::default()
     };
-    let mut client = shared.endpoint.client()?;
+    let mut client = shared.cluster_client()?;
     let id = format!("{}-{writer}", job.topic);
     let mut producer = client.transactional_producer(&id, PATIENCE, config)?;
     let nothing = |partition| Written {
@@ -107,6 +106,6 @@ fn wait_for_record(
         if due <= now {
             return Ok(Some(now));
         }
-        sleep(Duration::from_nanos(due - now).min(NAP));
+        shared.pause(Duration::from_nanos(due - now).min(NAP));
     }
 }

@@ -17,6 +17,9 @@ pub(crate) struct RunConditions {
     /// Whether the broker syncs records before it acknowledges them.
     pub(crate) syncs: Option<bool>,
     pub(crate) uses_page_cache: Option<bool>,
+    /// Which side polls instead of sleeping.
+    pub(crate) client_polls: bool,
+    pub(crate) broker_polls: Option<bool>,
     pub(crate) warm_up: Option<WarmUp>,
     pub(crate) disk_settled: Option<bool>,
     pub(crate) machine_busy: Option<bool>,
@@ -38,7 +41,7 @@ pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
         Some(false) => "acknowledges records without a sync",
         None => "the runner cannot see whether this broker syncs",
     };
-    let mut notes = vec![syncs.to_owned()];
+    let mut notes = vec![syncs.to_owned(), who_polls(first).to_owned()];
     if first.uses_page_cache == Some(true) {
         notes.push("its memory leaves out the page cache, which holds its records".to_owned());
     }
@@ -82,6 +85,17 @@ pub(super) fn notes(runs: &[&RunResult]) -> Vec<String> {
     }
     notes.extend(stall_notes(runs));
     notes
+}
+
+fn who_polls(conditions: &RunConditions) -> &'static str {
+    match (conditions.client_polls, conditions.broker_polls) {
+        (true, Some(true)) => "the client and the broker poll, so their CPU times include waits",
+        (true, Some(false)) => "only the client polls, so its CPU time includes waits",
+        (true, None) => "the client polls; the runner cannot see whether the broker does",
+        (false, Some(true)) => "only the broker polls, so its CPU time includes waits",
+        (false, Some(false)) => "neither the client nor the broker polls",
+        (false, None) => "the client does not poll; the runner cannot see whether the broker does",
+    }
 }
 
 /// Whose fault the stalls of these runs were, as far as the runner sees.

@@ -83,6 +83,8 @@ pub(crate) struct Subject {
     pub(crate) disk: Option<SmallDisk>,
     /// False for the server that discards.
     pub(crate) keeps_records: bool,
+    /// Whether it never sleeps. `None` unless the runner has started it.
+    pub(crate) polls: Option<bool>,
     /// In a comparison, the connections that each client has on every side.
     pub(crate) client_connections: Option<u32>,
     /// The loads for which it was warmed.
@@ -98,6 +100,7 @@ impl Subject {
             cluster: None,
             disk: None,
             keeps_records: true,
+            polls: None,
             client_connections: None,
             warmed: Vec::new(),
         }
@@ -217,6 +220,8 @@ impl Runner {
         }
         let processes = subject.processes();
         let conditions = &mut result.conditions;
+        conditions.client_polls = plan.workload.connections.polls;
+        conditions.broker_polls = subject.polls;
         if processes.runs("java") {
             (conditions.syncs, conditions.uses_page_cache) = (topic.kafka_syncs(), Some(true));
         } else if processes.runs("streambus") || !subject.admins.is_empty() {
