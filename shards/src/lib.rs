@@ -95,7 +95,7 @@ pub use off_core::off_core;
 pub use resources::{Resources, memory_bytes, resources};
 pub use ring_memory::try_ring_memory;
 pub use rng::rng_u64;
-pub use scheduler::{TaskWaits, dump_tasks};
+pub use scheduler::{TaskWaits, dump_tasks, wake_last};
 pub use spin::{POLL, look_for_work};
 pub use stop::{
     ask_to_stop, catch_stop_signals, on_hangup, stop_requested, wait_for_stop_signal, watch_stop,

@@ -1,6 +1,7 @@
 //! Asynchronous TCP, real or simulated, with or without TLS.
 
 mod names;
+mod outbox;
 mod real;
 mod tls;
 
@@ -219,6 +220,19 @@ impl Stream {
         }?;
         written.advance(slices, count);
         Ok(count)
+    }
+
+    /// Begins to write the slices, in one system call with those of other tasks that are ready. That
+    /// takes one yield. Returns how much is written: the rest, which may be everything, is left for
+    /// [`Stream::write`]. If this is dropped, any part may have been sent.
+    pub async fn write_together(&self, slices: &[Buf]) -> (usize, WriteCursor) {
+        let count = match &self.0 {
+            Ends::Real(stream) => outbox::send(stream.socket(), slices).await,
+            Ends::Sim(_) | Ends::Tls(_) => 0,
+        };
+        let mut written = WriteCursor::default();
+        written.advance(slices, count);
+        (count, written)
     }
 
     /// The bytes that were sent and not acknowledged by the other end. If this drops without a

@@ -157,6 +157,8 @@ pub(crate) struct Scheduler {
     /// The queue of the running task.
     queue: Cell<usize>,
     slice_end: Cell<Instant>,
+    /// See [`wake_last`].
+    deferred: RefCell<Vec<Waker>>,
     mailbox: Arc<Mailbox>,
     mail: Receiver<Arc<TaskWaker>>,
 }
@@ -175,6 +177,7 @@ impl Scheduler {
             }),
             queue: Cell::new(0),
             slice_end: Cell::new(Instant::now()),
+            deferred: RefCell::default(),
             mailbox: Arc::new(Mailbox { woken, doorbell }),
             mail,
         });
@@ -247,6 +250,7 @@ impl Scheduler {
         let end = began + SLICE;
         self.slice_end.set(end);
         while began < end {
+            self.wake_deferred();
             let Some(queue) = self.tasks.borrow_mut().queues.choose() else {
                 return;
             };
@@ -257,6 +261,15 @@ impl Scheduler {
             }
             self.tasks.borrow_mut().queues.charge(queue, ended - began);
             began = ended;
+        }
+    }
+
+    fn wake_deferred(&self) {
+        // A waker may defer another one.
+        let mut deferred = self.deferred.take();
+        deferred.drain(..).for_each(Waker::wake);
+        if self.deferred.borrow().is_empty() {
+            self.deferred.replace(deferred);
         }
     }
 
@@ -275,7 +288,7 @@ impl Scheduler {
 
     /// Whether any task is ready.
     pub(crate) fn has_ready_tasks(&self) -> bool {
-        !self.tasks.borrow().queues.is_empty()
+        !self.tasks.borrow().queues.is_empty() || !self.deferred.borrow().is_empty()
     }
 
     /// Makes the tasks ready that other threads have woken.
@@ -312,6 +325,31 @@ pub(crate) fn spawn<T: 'static>(
         let queue = queue.unwrap_or(scheduler.queue.get());
         scheduler.tasks.borrow_mut().insert(key, queue, Some(task));
         handle
+    })
+}
+
+/// Wakes a task once the running queue has no other ready task, or its time slice is over. So the
+/// tasks that are woken beside it run first, and also those that they wake. With glommio and in a
+/// simulation, this is an ordinary wake.
+pub fn wake_last(waker: Waker) {
+    if is_running() {
+        with_own(|scheduler| scheduler.deferred.borrow_mut().push(waker));
+    } else {
+        waker.wake();
+    }
+}
+
+/// The number of ready tasks in the queue of the running task. 0 with glommio.
+pub(crate) fn ready_beside() -> usize {
+    if !is_running() {
+        return 0;
+    }
+    with_own(|scheduler| {
+        scheduler
+            .tasks
+            .borrow()
+            .queues
+            .len_of(scheduler.queue.get())
     })
 }
 

@@ -142,6 +142,8 @@ pub(crate) struct WatchedSocket {
     socket: Socket,
     waiters: Rc<Waiters>,
     sockets: Rc<Sockets>,
+    /// The bytes that the kernel has taken of a send from the outbox, until its task reads this.
+    pub(crate) sent_together: Cell<Option<usize>>,
 }
 
 impl WatchedSocket {
@@ -166,6 +168,7 @@ impl WatchedSocket {
             socket,
             waiters,
             sockets,
+            sent_together: Cell::new(None),
         })
     }
 

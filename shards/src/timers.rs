@@ -125,6 +125,9 @@ pub(crate) struct CoreTimer {
     /// `None` if the executor is about to end. Then the timer never wakes its task.
     timers: Option<Rc<Timers>>,
     deadline: Instant,
+    /// Whether the first poll may wait without a look at the clock. If the deadline has passed
+    /// since the timer was made, the executor wakes the task at its next look.
+    is_new: bool,
     key: Option<(Instant, u64)>,
 }
 
@@ -134,6 +137,7 @@ impl CoreTimer {
         CoreTimer {
             timers: TIMERS.with_borrow(Clone::clone),
             deadline: now() + duration,
+            is_new: duration >= Duration::from_millis(1),
             key: None,
         }
     }
@@ -143,7 +147,7 @@ impl Future for CoreTimer {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<()> {
-        if now() >= self.deadline {
+        if !std::mem::take(&mut self.is_new) && now() >= self.deadline {
             return Poll::Ready(());
         }
         let Some(timers) = &self.timers else {

@@ -1,4 +1,4 @@
-//! The core's own `io_uring` for files.
+//! The core's own `io_uring` for files, and for sends that go out together.
 //!
 //! glommio's files write only buffers that glommio allocated. But the log must write the front of a
 //! buffer while the rest still fills. So each core has its own ring for files. The executor watches
@@ -32,6 +32,11 @@ use crate::tuning::Tuning;
 
 /// The most operations of a core at a time. Further ones wait.
 const OPERATIONS_MAX: usize = 256;
+
+/// The most operations of [`Uring::run_at_once`]. They take no place among the others, and the queue
+/// of completions has room for both kinds.
+pub(crate) const AT_ONCE_MAX: usize = 128;
+const _: () = assert!(AT_ONCE_MAX <= OPERATIONS_MAX);
 
 /// The most attempts to submit operations that the kernel refuses: some milliseconds.
 const SUBMITS_MAX: usize = 10_000;
@@ -67,6 +72,8 @@ struct RingState {
     ring: IoUring,
     operations: Vec<Option<RingOperation>>,
     free: Vec<usize>,
+    /// The completions of [`Uring::run_at_once`]: the index of each operation, and its result.
+    at_once: Vec<(usize, i32)>,
 }
 
 impl Drop for RingState {
@@ -132,6 +139,7 @@ impl Uring {
                 ring,
                 operations: (0..OPERATIONS_MAX).map(|_| None).collect(),
                 free: (0..OPERATIONS_MAX).rev().collect(),
+                at_once: Vec::new(),
             }),
             line: Rc::default(),
             freed: Notify::new(),
@@ -217,10 +225,15 @@ impl Uring {
                 ring,
                 operations,
                 free,
+                at_once,
             } = &mut *inner;
             for completion in ring.completion() {
                 came = true;
                 let place = usize::try_from(completion.user_data()).expect("our own number");
+                if let Some(index) = place.checked_sub(OPERATIONS_MAX) {
+                    at_once.push((index, completion.result()));
+                    continue;
+                }
                 let operation = operations[place]
                     .as_mut()
                     .expect("a completion has its operation");
@@ -254,6 +267,39 @@ impl Uring {
         // SAFETY: the caller's promise.
         let (result, keep) = unsafe { self.complete(&entry, Box::new(keep)).await };
         (in_words(result), unbox(keep))
+    }
+
+    /// Runs operations that never wait with one system call. Passes the index and the result of each
+    /// to `completed`.
+    ///
+    /// # Safety
+    /// Everything that the entries point to lives until this returns.
+    pub(crate) unsafe fn run_at_once(
+        &self,
+        entries: impl ExactSizeIterator<Item = squeue::Entry>,
+        mut completed: impl FnMut(usize, io::Result<usize>),
+    ) {
+        let count = entries.len();
+        assert!(count <= AT_ONCE_MAX, "{count} operations at once");
+        assert!(!self.is_plugged.get(), "the queue is not empty");
+        {
+            let mut inner = self.inner.borrow_mut();
+            let mut queue = inner.ring.submission();
+            for (place, entry) in (OPERATIONS_MAX as u64..).zip(entries) {
+                // SAFETY: the caller's promise, and this returns only after all completions.
+                let pushed = unsafe { queue.push(&entry.user_data(place)) };
+                assert!(pushed.is_ok(), "each submission empties the queue");
+            }
+        }
+        self.submit();
+        while self.inner.borrow().at_once.len() < count {
+            // After a signal, the loop waits again.
+            let _ = self.inner.borrow().ring.submit_and_wait(1);
+            self.reap();
+        }
+        for (index, result) in self.inner.borrow_mut().at_once.drain(..) {
+            completed(index, in_words(result));
+        }
     }
 
     /// Submits an operation until the kernel runs it.

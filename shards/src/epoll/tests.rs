@@ -189,3 +189,37 @@ fn an_executor_drops_the_tasks_that_it_leaves() {
         assert_eq!(Rc::strong_count(&counted), 1);
     }
 }
+
+#[test]
+fn a_task_that_is_woken_last_runs_after_a_chain_of_others() {
+    // The thread may lose its CPU for a whole slice, so one of several attempts must show it.
+    let attempt = || {
+        on_epoll(async {
+            let order = Rc::new(RefCell::new(Vec::new()));
+            let waker = Rc::new(Cell::new(None));
+            let last = spawn({
+                let order = Rc::clone(&order);
+                let waker = Rc::clone(&waker);
+                async move {
+                    let mut has_waited = false;
+                    poll_fn(|cx| {
+                        waker.set(Some(cx.waker().clone()));
+                        if std::mem::replace(&mut has_waited, true) {
+                            return Poll::Ready(());
+                        }
+                        Poll::Pending
+                    })
+                    .await;
+                    order.borrow_mut().push("last");
+                }
+            });
+            yield_now().await;
+            crate::wake_last(waker.take().unwrap());
+            spawn(async {}).await;
+            order.borrow_mut().push("chain");
+            last.await;
+            order.take()
+        })
+    };
+    assert!((0..100).any(|_| attempt() == ["chain", "last"]));
+}

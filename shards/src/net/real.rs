@@ -1,6 +1,6 @@
 //! TCP sockets of the kernel.
 
-use std::io::{self, IoSlice};
+use std::io::{self, IoSlice, Write};
 use std::mem::MaybeUninit;
 use std::net::SocketAddr;
 use std::os::fd::AsRawFd;
@@ -22,6 +22,8 @@ const BACKLOG: i32 = 1_024;
 const READ_BYTES_MAX: usize = 512 << 10;
 /// The most slices per `sendmsg` on Linux (`UIO_MAXIOV`).
 const SLICES_MAX: usize = 1_024;
+/// This many slices are written without an allocation.
+const FEW_SLICES: usize = 8;
 /// A client that was silent for this long sends heartbeats or the like. Its next request will not
 /// come soon, so the core does not spin for it.
 const SILENCE: Duration = Duration::from_millis(50);
@@ -73,6 +75,10 @@ impl RealStream {
         Ok(RealStream {
             socket: Rc::new(WatchedSocket::new(socket)?),
         })
+    }
+
+    pub(super) fn socket(&self) -> &Rc<WatchedSocket> {
+        &self.socket
     }
 
     /// Returns a second descriptor. The first one leaves this core's set, and is closed.
@@ -140,28 +146,29 @@ impl RealStream {
 
     /// Writes some of the slices. The first `skip` bytes of the first slice are already written.
     pub(crate) async fn write(&self, slices: &[Buf], skip: usize) -> io::Result<usize> {
-        let pieces: Vec<IoSlice<'_>> = slices
-            .iter()
-            .take(SLICES_MAX)
-            .enumerate()
-            .map(|(index, slice)| IoSlice::new(if index == 0 { &slice[skip..] } else { slice }))
-            .collect();
         loop {
-            match self
-                .socket
-                .send_vectored_with_flags(&pieces, libc::MSG_NOSIGNAL)
-            {
-                Ok(count) => {
-                    usage::sent(count);
-                    return Ok(count);
-                }
+            match self.write_now(slices, skip) {
                 Err(error) if waits(&error) => {
                     self.socket.writable().await;
                     spin::work_came();
                 }
-                Err(error) => return Err(error),
+                written => return written,
             }
         }
+    }
+
+    fn write_now(&self, slices: &[Buf], skip: usize) -> io::Result<usize> {
+        let pieces = slices.iter().take(SLICES_MAX).enumerate();
+        let pieces = pieces
+            .map(|(index, slice)| IoSlice::new(if index == 0 { &slice[skip..] } else { slice }));
+        if slices.len() > FEW_SLICES {
+            return Write::write_vectored(&mut &*self, &pieces.collect::<Vec<_>>());
+        }
+        let mut few = [IoSlice::new(&[]); FEW_SLICES];
+        for (place, piece) in few.iter_mut().zip(pieces) {
+            *place = piece;
+        }
+        Write::write_vectored(&mut &*self, &few[..slices.len()])
     }
 
     pub(crate) fn unacknowledged(&self) -> io::Result<usize> {
@@ -182,7 +189,7 @@ impl RealStream {
 }
 
 /// Writes what the kernel takes at once.
-impl io::Write for &RealStream {
+impl Write for &RealStream {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.write_vectored(&[IoSlice::new(bytes)])
     }

@@ -245,3 +245,48 @@ fn an_address_that_stops_listening_refuses() {
         assert_eq!(refused.kind(), ErrorKind::ConnectionRefused);
     });
 }
+
+#[test]
+fn writes_that_go_together_reach_their_own_readers_whatever_happens_to_the_others() {
+    // More sends than one submission takes. One socket is full, one is closed, and one task ends.
+    const COUNT: u8 = 140;
+    let test = async {
+        let has_ring = !crate::file_threads::FileThreads::are_used();
+        if has_ring {
+            crate::uring::Uring::current().await.unwrap();
+        }
+        let mut ends = Vec::new();
+        for _ in 0..COUNT {
+            ends.push(connected().await);
+        }
+        let flood = [Buf::from(vec![0; 64 << 20])];
+        let _ = timeout(Duration::from_millis(50), ends[0].0.write_all(&flood)).await;
+        ends[1].0.shutdown();
+        let mut tasks = Vec::new();
+        for (byte, (near, _)) in (0..COUNT).zip(&ends) {
+            let near = near.clone();
+            tasks.push(spawn(async move {
+                let slices = [vec![byte; 3], Vec::new(), vec![!byte]].map(Buf::from);
+                let (together, mut written) = near.write_together(&slices).await;
+                while byte > 1 && !written.all(&slices) {
+                    near.write(&slices, &mut written).await.unwrap();
+                }
+                together
+            }));
+        }
+        crate::yield_now().await;
+        drop(tasks.remove(135));
+        let mut together = Vec::new();
+        for task in tasks {
+            together.push(task.await);
+        }
+        assert_eq!(together[1], 0, "a closed socket takes nothing");
+        let whole = together.iter().filter(|bytes| **bytes == 4).count();
+        assert_eq!(whole > 130, has_ring, "{together:?}");
+        for (byte, (near, far)) in (0..COUNT).zip(ends).skip(2) {
+            drop(near);
+            assert_eq!(read_all(&far).await.unwrap(), [byte, byte, byte, !byte]);
+        }
+    };
+    crate::run_alone(test).unwrap();
+}

@@ -39,6 +39,10 @@ impl<T> RunQueues<T> {
         self.queues.iter().all(|queue| queue.ready.is_empty())
     }
 
+    pub(super) fn len_of(&self, queue: usize) -> usize {
+        self.queues[queue].ready.len()
+    }
+
     pub(super) fn push(&mut self, queue: usize, task: T) {
         let queue = &mut self.queues[queue];
         queue.virtual_time = queue.virtual_time.max(self.floor);
