@@ -37,8 +37,9 @@ section! {
         /// How many frozen memtables may wait for their flush before produce requests wait.
         memtables_frozen_max: usize = 2, Between(1, 64), File,
             Tested("memory_and_wal_stay_bounded_however_much_is_written");
-        /// Memory for flushed memtables, from which consumers read that are slightly behind. When
-        /// unset, the lanes share an eighth of the memory, at most 4 GiB each.
+        /// Memory for flushed memtables, from which consumers read that are slightly behind, and
+        /// for copies of small batches that several consumers read. When unset, the lanes share an
+        /// eighth of the memory, at most 4 GiB each.
         memtables_kept_bytes: Option<usize> = None, Between(0, 1 << 40), File,
             Tested("what_was_written_last_is_read_in_memory_and_the_rest_from_tables");
         /// Table files that each lane keeps open. When unset, the lanes share an eighth of the file

@@ -5,6 +5,9 @@
 //! that consumers with a small lag need not read the disk. A [`MemLog`] has the batches of one
 //! partition in all memtables.
 
+mod packs;
+
+use std::cell::RefCell;
 use std::collections::VecDeque;
 
 use streambus_proto::ids::Offset;
@@ -13,6 +16,8 @@ use streambus_shards::Buf;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
 use crate::wal::placement::Placement;
+use packs::Packs;
+pub(crate) use packs::{MemRead, PackedBytes};
 
 /// A batch in memory. It refers to the WAL's buffer and is not a copy.
 #[derive(Debug, Clone)]
@@ -40,6 +45,7 @@ struct Segment {
     batches: VecDeque<MemBatch>,
     /// No batch that was ever in this segment has a larger timestamp.
     max_timestamp: i64,
+    packs: RefCell<Packs>,
 }
 
 impl Segment {
@@ -145,6 +151,7 @@ impl MemLog {
                 memtable,
                 max_timestamp: batch.max_timestamp,
                 batches: VecDeque::from([batch]),
+                packs: RefCell::default(),
             }),
         }
     }
@@ -209,6 +216,8 @@ impl MemLog {
                 break;
             }
             let gone = segment.batches.split_off(kept);
+            // Other batches will get these offsets.
+            segment.packs.take();
             if self.flushed < self.segments.len() {
                 self.count_out(gone.iter().map(|batch| batch.bytes.len() as u64).sum());
             }
@@ -249,6 +258,29 @@ impl MemLog {
         });
         let behind = segments.flat_map(|segment| segment.batches.iter());
         first.into_iter().flatten().chain(behind)
+    }
+
+    /// Passes the batches from the one that contains `offset`, or the next one, to `push`, as far as
+    /// `read` allows. Each call gets whole batches, and the offset after them.
+    pub(crate) fn read(
+        &self,
+        offset: Offset,
+        mut read: MemRead<'_>,
+        mut push: impl FnMut(Buf, Offset),
+    ) {
+        let first = self
+            .segments
+            .partition_point(|segment| segment.last_offset() < offset);
+        for Segment { batches, packs, .. } in self.segments.range(first..) {
+            let mut at = batches.partition_point(|batch| batch.last_offset < offset);
+            while at < batches.len() {
+                let Some((bytes, count)) = packs.borrow_mut().take(batches, at, &mut read) else {
+                    return;
+                };
+                at += count;
+                push(bytes, batches[at - 1].last_offset.next());
+            }
+        }
     }
 
     /// The batches in one memtable.

@@ -9,7 +9,7 @@ use std::time::Duration;
 use streambus_shards::Instant;
 
 use crate::config::LaneConfig;
-use crate::memtable::{MemBatch, Memtable};
+use crate::memtable::{MemBatch, Memtable, PackedBytes};
 use crate::partition::Partition;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
@@ -40,6 +40,8 @@ pub(super) struct Memtables {
     kept: VecDeque<(Rc<Memtable>, Cell<Instant>)>,
     /// An upper bound of their memory. Some of their partitions may be deleted.
     kept_bytes: usize,
+    /// The packs of all memtables. They share the limit of the flushed ones.
+    packed: PackedBytes,
     /// Batches to free. There may be millions of them, so a few are freed at a time, and other
     /// tasks run in between.
     unneeded: VecDeque<VecDeque<MemBatch>>,
@@ -58,6 +60,7 @@ impl Memtables {
             frozen: VecDeque::new(),
             kept: VecDeque::new(),
             kept_bytes: 0,
+            packed: PackedBytes::default(),
             unneeded: VecDeque::new(),
             freeze_wanted: false,
             is_closed: false,
@@ -95,9 +98,15 @@ impl Memtables {
         self.active.held_bytes + frozen.sum::<usize>()
     }
 
-    /// The memory of the flushed memtables.
+    /// The memory of the flushed memtables, and of all packs.
     pub(super) fn kept_bytes(&self) -> usize {
-        self.kept_bytes
+        self.kept_bytes + self.packed.get()
+    }
+
+    /// The memory of the packs, and what the flushed memtables leave for them.
+    pub(super) fn pack_memory(&self, config: &LaneConfig) -> (&PackedBytes, usize) {
+        let bytes_max = config.memtables_kept_bytes.saturating_sub(self.kept_bytes);
+        (&self.packed, bytes_max)
     }
 
     /// Counts the memory of batches that are then added with [`Memtables::push`].
@@ -226,7 +235,7 @@ impl Memtables {
 
     /// Removes the oldest flushed memtable, if they are above their memory limit.
     pub(super) fn evict(&mut self, config: &LaneConfig) -> Option<Rc<Memtable>> {
-        if self.kept_bytes <= config.memtables_kept_bytes {
+        if self.kept.is_empty() || self.kept_bytes() <= config.memtables_kept_bytes {
             return None;
         }
         Some(self.take_oldest())

@@ -13,12 +13,12 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::{BATCH_BYTES_MIN, BatchHeader};
 use streambus_shards::disk::DiskWork;
-use streambus_shards::{Buf, BufMut, now};
+use streambus_shards::{Buf, now};
 
 use super::Lane;
 use super::state::State;
 use crate::error::StorageError;
-use crate::memtable::MemBatch;
+use crate::memtable::MemRead;
 use crate::partition::{Partition, TableRange};
 use crate::table::reader::{BatchRange, Table, TableRead};
 
@@ -27,10 +27,6 @@ const STRIDES_AHEAD: u64 = 3;
 const STRIDES_AHEAD_MAX: usize = 32;
 /// How much of a stride is read at a time to find a new reader's first batch.
 const SEARCH_BYTES: u64 = 128 << 10;
-/// This many adjacent batches below this size are copied into one buffer. A slice for each costs
-/// far more, here and in the kernel.
-const SMALL_BATCHES_MIN: usize = 8;
-const SMALL_BATCH_BYTES: usize = 1 << 10;
 
 /// Whole batches of a partition, in order.
 ///
@@ -66,43 +62,22 @@ impl Batches {
     /// adds a batch if there is none yet.
     fn push_from_memory(
         &mut self,
+        state: &State,
         partition: &Partition,
         from: Offset,
         max_bytes: usize,
         upto: Offset,
     ) {
-        let fits = |bytes: usize, batch: &MemBatch| {
-            batch.last_offset < upto && (bytes == 0 || bytes + batch.bytes.len() <= max_bytes)
+        let (packed, packed_bytes_max) = state.memtables.pack_memory(&state.config);
+        let read = MemRead {
+            upto,
+            bytes_max: max_bytes,
+            bytes: self.bytes,
+            packed,
+            packed_bytes_max,
         };
-        let mut rest = partition.mem.batches_from(from);
-        loop {
-            let mut count = 0;
-            let mut bytes = 0;
-            for batch in rest.clone() {
-                let is_small = batch.bytes.len() < SMALL_BATCH_BYTES;
-                if !is_small || !fits(self.bytes + bytes, batch) {
-                    break;
-                }
-                (count, bytes) = (count + 1, bytes + batch.bytes.len());
-            }
-            if count >= SMALL_BATCHES_MIN {
-                let mut copy = BufMut::pooled(bytes);
-                let mut last = from;
-                for batch in rest.by_ref().take(count) {
-                    copy.extend_from_slice(&batch.bytes);
-                    last = batch.last_offset;
-                }
-                self.push(copy.freeze(), last.next());
-                continue;
-            }
-            // The small ones, and the one that ended them.
-            for _ in 0..=count {
-                let Some(batch) = rest.next().filter(|batch| fits(self.bytes, batch)) else {
-                    return;
-                };
-                self.push(batch.bytes.clone(), batch.last_offset.next());
-            }
-        }
+        let push = |bytes, next_offset| self.push(bytes, next_offset);
+        partition.mem.read(from, read, push);
     }
 }
 
@@ -192,7 +167,14 @@ impl Lane {
         if let Some(memtable) = partition.mem.flushed_memtable_at(from) {
             state.memtables.note_read(memtable, now());
         }
-        batches.push_from_memory(partition, from, max_bytes, upto);
+        let kept_bytes = state.memtables.kept_bytes();
+        batches.push_from_memory(&state, partition, from, max_bytes, upto);
+        let has_packed = state.memtables.kept_bytes() > kept_bytes;
+        drop(state);
+        if has_packed {
+            // The cache may have borrowed that memory.
+            self.size_cache(false);
+        }
         Ok(ReadPlan::Ready(batches))
     }
 
@@ -293,7 +275,7 @@ impl ColdRead {
                 let state = self.lane.state.borrow();
                 let partition = state.readable(self.key, next)?;
                 let Some(stride) = ReadStride::at(partition, next) else {
-                    batches.push_from_memory(partition, next, self.max_bytes, self.upto);
+                    batches.push_from_memory(&state, partition, next, self.max_bytes, self.upto);
                     return Ok(());
                 };
                 stride

@@ -269,3 +269,32 @@ fn small_batches_in_memory_are_read_as_few_slices() {
     })
     .unwrap();
 }
+
+#[test]
+fn small_batches_are_packed_for_their_second_reader_if_there_is_memory() {
+    for memtables_kept_bytes in [0, 1 << 20] {
+        let dir = tempfile::tempdir().unwrap();
+        run_alone(async {
+            let config = LaneConfig {
+                memtables_kept_bytes,
+                ..roomy()
+            };
+            let (lane, _, _) = started(dir.path(), config).await;
+            for _ in 0..100 {
+                append(&lane, key(0), &crate::samples::batch(1, 5, &[1; 10])).await;
+            }
+            durable(&lane, key(0), Offset(100)).await;
+            let from = async |offset| read(&lane, key(0), Offset(offset), 1 << 20).await.bufs;
+            let first = from(0).await;
+            assert_eq!(lane.stats().memtables_kept_bytes, 0);
+            let second = from(0).await;
+            let later = from(50).await;
+            assert_eq!(*first[0], *second[0]);
+            let is_shared = second[0].as_ptr_range().end == later[0].as_ptr_range().end;
+            assert_eq!(is_shared, memtables_kept_bytes > 0);
+            assert_eq!(is_shared, lane.stats().memtables_kept_bytes > 0);
+            lane.close().await.unwrap();
+        })
+        .unwrap();
+    }
+}
