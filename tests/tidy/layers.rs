@@ -29,7 +29,7 @@ const KAFKA: Layers = Layers {
     folder: "src/broker/kafka",
     path: "crate::",
     rows: &[
-        &["read_position"],
+        &["fetch_reads", "read_position"],
         &["quiet_partitions", "share_loans"],
         &[
             "access",

@@ -74,6 +74,14 @@ impl Writer {
         Writer::default()
     }
 
+    /// Creates an empty writer with room for this many encoded bytes.
+    pub fn with_capacity(bytes: usize) -> Writer {
+        Writer {
+            out: Vec::with_capacity(bytes),
+            ..Writer::default()
+        }
+    }
+
     /// Removes the content, and keeps the memory for the next message.
     #[inline]
     pub fn clear(&mut self) {

@@ -19,6 +19,8 @@ pub enum Answer {
     Now(Slices),
     /// The response will be ready later.
     Later(ResponseFuture),
+    /// The same for a fetch. One commit may complete many, so their responses are sent together.
+    Fetched(ResponseFuture),
     /// The response waits for other members of a group, which may take minutes.
     AfterMembers(ResponseFuture),
 }

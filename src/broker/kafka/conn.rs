@@ -16,6 +16,7 @@ use streambus_shards::Instant;
 use streambus_telemetry::audit::AuditQueue;
 
 use super::access::Access;
+use super::fetch_reads::FetchReads;
 use super::listener::View;
 use super::quiet_partitions::QuietPartitions;
 use super::quotas::ConnQuotas;
@@ -55,6 +56,8 @@ pub struct Conn {
     pub(crate) quotas: ConnQuotas,
     /// What its next fetch without a session may skip.
     pub(crate) quiet: RefCell<Option<QuietPartitions>>,
+    /// What its last fetch has left for the next.
+    pub(crate) reads: RefCell<Option<Box<FetchReads>>>,
     /// When it has pushed its metrics.
     pub(crate) pushes: Cell<PushPace>,
     client_id: RefCell<Rc<str>>,
@@ -103,6 +106,7 @@ impl Conn {
             session: None,
             quotas: ConnQuotas::default(),
             quiet: RefCell::new(None),
+            reads: RefCell::new(None),
             pushes: Cell::default(),
             client_id: RefCell::new("".into()),
             software: RefCell::new(None),
@@ -136,6 +140,8 @@ impl Conn {
         if **self.client_id.borrow() != *client_id {
             self.client_id.replace(client_id.into());
             self.quotas.forget();
+            // An operator's id decides whether it reaches the topics of tenants.
+            self.reads.take();
         }
     }
 

@@ -232,7 +232,7 @@ pub(crate) async fn dispatch(
             let limits = &broker.config.limits;
             let request = fetch::OwnedFetch::new(&request, version, &call.conn, limits).await;
             let fetched = async move { fetch::fetch(&call, request, reply_to).await };
-            Ok(Answer::Later(Box::pin(fetched)))
+            Ok(Answer::Fetched(Box::pin(fetched)))
         }
         Handler::Share => {
             let request =

@@ -114,14 +114,14 @@ impl Session {
         added.count().saturating_sub(left.count())
     }
 
-    fn wanted(&self) -> Vec<ReadPosition> {
+    /// Replaces `wanted` with the partitions that a fetch reads.
+    fn list_active(&self, wanted: &mut Vec<ReadPosition>) {
+        wanted.clear();
         if self.active.len() == self.order.len() {
-            return self.order.values().map(|it| it.wanted.clone()).collect();
+            wanted.extend(self.order.values().map(|it| it.wanted.clone()));
+        } else {
+            wanted.extend(self.active.iter().map(|it| self.order[it].wanted.clone()));
         }
-        let active = self.active.iter();
-        active
-            .map(|place| self.order[place].wanted.clone())
-            .collect()
     }
 }
 
@@ -164,7 +164,7 @@ pub(crate) struct Plan {
 /// The fetch sessions of one core.
 #[derive(Debug)]
 pub(crate) struct FetchSessions {
-    sessions: BTreeMap<i32, Session>,
+    sessions: FxHashMap<i32, Box<Session>>,
     sessions_max: usize,
     partitions_max: usize,
     partitions: usize,
@@ -178,7 +178,7 @@ impl FetchSessions {
     pub(crate) fn new(sessions_max: usize, partitions_max: usize, first_id: i32) -> FetchSessions {
         assert!(first_id > 0, "0 means no session");
         FetchSessions {
-            sessions: BTreeMap::new(),
+            sessions: FxHashMap::default(),
             sessions_max,
             partitions_max,
             partitions: 0,
@@ -291,11 +291,14 @@ impl FetchSessions {
     }
 
     /// Adds skipped partitions to this plan, and to later ones.
-    pub(crate) fn wake(&mut self, plan: &mut Plan, names: &[FetchedName]) {
+    pub(crate) fn wake(&mut self, plan: &mut Plan, names: impl Iterator<Item = FetchedName>) {
         if let Some(session) = self.sessions.get_mut(&plan.session_id) {
-            let places = names.iter().filter_map(|name| session.places.get(name));
+            let places = names.filter_map(|name| session.places.get(&name));
             session.active.extend(places);
-            plan.wanted = session.wanted();
+            session.list_active(&mut plan.wanted);
+        } else {
+            // The session has ended. Partitions that stay woken would end each wait at once.
+            names.for_each(drop);
         }
     }
 
@@ -305,7 +308,7 @@ impl FetchSessions {
             && plan.wanted.len() < session.order.len()
         {
             session.active = session.order.keys().copied().collect();
-            plan.wanted = session.wanted();
+            session.list_active(&mut plan.wanted);
         }
     }
 
@@ -326,7 +329,7 @@ impl FetchSessions {
         }
         let id = self.free_id();
         self.partitions += session.order.len();
-        self.sessions.insert(id, session);
+        self.sessions.insert(id, Box::new(session));
         Plan {
             session_id: id,
             incremental: false,
@@ -334,7 +337,7 @@ impl FetchSessions {
         }
     }
 
-    fn resume(&mut self, request: SessionRequest, now: Instant) -> Result<Plan, ErrorCode> {
+    fn resume(&mut self, mut request: SessionRequest, now: Instant) -> Result<Plan, ErrorCode> {
         let id = request.session_id;
         let room = self.partitions_max.saturating_sub(self.partitions);
         let session = self
@@ -354,7 +357,7 @@ impl FetchSessions {
             return Err(ErrorCode::FetchSessionIdNotFound);
         }
         let before = session.order.len();
-        for wanted in request.wanted {
+        for wanted in request.wanted.drain(..) {
             session.follow(wanted);
         }
         for (topic, index) in &request.forgotten {
@@ -366,7 +369,8 @@ impl FetchSessions {
         } else {
             request.epoch + 1
         };
-        let wanted = session.wanted();
+        let mut wanted = request.wanted;
+        session.list_active(&mut wanted);
         self.partitions = self.partitions + session.order.len() - before;
         Ok(Plan {
             session_id: id,
@@ -394,7 +398,7 @@ impl FetchSessions {
         let oldest = self
             .sessions
             .iter()
-            .min_by_key(|(_, session)| session.last_used);
+            .min_by_key(|(id, session)| (session.last_used, **id));
         match oldest.map(|(id, session)| (*id, session.last_used)) {
             Some((id, last_used)) if now.since(last_used) >= EVICTABLE_AFTER => {
                 self.end(id);

@@ -27,6 +27,7 @@ pub mod close_reason;
 pub mod conn;
 mod connection;
 mod dispatch;
+mod fetch_reads;
 mod fetch_sessions;
 mod guard;
 pub mod host;

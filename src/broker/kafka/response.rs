@@ -14,6 +14,9 @@ use streambus_telemetry::traces::Span;
 
 use super::trace::RequestTrace;
 
+/// Room for the response to a produce or a fetch of a few partitions, without its records.
+const USUAL_RESPONSE_BYTES: usize = 256;
+
 /// The request to respond to, and where to count the error codes of the response.
 #[derive(Clone)]
 pub struct ReplyTo {
@@ -82,7 +85,7 @@ impl ReplyTo {
         message: &impl Message<'a>,
         records: Vec<Vec<Buf>>,
     ) -> Result<Slices, ResponseError> {
-        let mut writer = Writer::new();
+        let mut writer = Writer::with_capacity(USUAL_RESPONSE_BYTES);
         frame::response_header(&mut writer, self.api, self.version, self.correlation_id);
         message.write(&mut writer, self.version)?;
         self.finish(writer, records)

@@ -344,7 +344,9 @@ pub async fn dispatched(
         .expect("a response")
     {
         Answer::Now(slices) => slices,
-        Answer::Later(later) | Answer::AfterMembers(later) => later.await.expect("a response"),
+        Answer::Later(later) | Answer::Fetched(later) | Answer::AfterMembers(later) => {
+            later.await.expect("a response")
+        }
         Answer::Nothing | Answer::Quiet(_) => panic!("no response"),
     };
     slices

@@ -7,6 +7,10 @@
 //!
 //! A fetch with a larger `fetch.min.bytes` can't know which offset brings enough bytes. So each of
 //! its partitions counts new bytes for it.
+//!
+//! A **watch** is the wait of a consumer that outlasts its fetch: see [`ChangedWatches`].
+//!
+//! Fetches are woken last, so a commit answers its producers first.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -17,6 +21,7 @@ use std::task::{Context, Poll, Waker};
 
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
+use streambus_shards::wake_last;
 
 /// An end of a partition that a request waits for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,6 +51,18 @@ enum Waiter {
     Task(Waker),
     /// A fetch that any new record satisfies.
     Fetch(Rc<FetchWait>),
+    /// A watch, and its token.
+    Watch(Rc<ChangedWatches>, u64),
+}
+
+impl Waiter {
+    fn wake(self) {
+        match self {
+            Waiter::Task(waker) => waker.wake(),
+            Waiter::Fetch(fetch) => fetch.wake(),
+            Waiter::Watch(changed, token) => changed.add(token),
+        }
+    }
 }
 
 /// A fetch that waits for a number of bytes.
@@ -133,6 +150,26 @@ impl Waiters {
         }
     }
 
+    /// Adds `token` to `changed` when an end passes `seen`, unless the entry is dropped before.
+    pub(super) fn add_watch(
+        self: &Rc<Self>,
+        changed: &Rc<ChangedWatches>,
+        token: u64,
+        end: End,
+        seen: Offset,
+    ) -> FetchEntry {
+        let id = self.allocate_id();
+        let waiter = Waiter::Watch(Rc::clone(changed), token);
+        let mut by_offset = self.queue(end).by_offset.borrow_mut();
+        by_offset.insert((seen.next(), id), waiter);
+        FetchEntry {
+            waiters: Rc::clone(self),
+            end,
+            offset: Some(seen.next()),
+            id,
+        }
+    }
+
     /// Wakes the requests that are satisfied now that an end has reached `offset`. `new_bytes`
     /// returns the size of the records that the end has passed. It is called only if a fetch counts
     /// bytes.
@@ -143,10 +180,7 @@ impl Waiters {
                 Some(first) if first.key().0 <= offset => first.remove(),
                 _ => break,
             };
-            match waiter {
-                Waiter::Task(waker) => waker.wake(),
-                Waiter::Fetch(fetch) => fetch.wake(),
-            }
+            waiter.wake();
         }
         let mut by_bytes = queue.by_bytes.borrow_mut();
         if by_bytes.is_empty() {
@@ -171,7 +205,7 @@ impl Waiters {
                     waker.wake_by_ref();
                     false
                 }
-                Waiter::Fetch(_) => true,
+                Waiter::Fetch(_) | Waiter::Watch(..) => true,
             });
         }
     }
@@ -184,10 +218,7 @@ impl Waiters {
                 continue;
             }
             for waiter in queue.by_offset.take().into_values() {
-                match waiter {
-                    Waiter::Task(waker) => waker.wake(),
-                    Waiter::Fetch(fetch) => fetch.wake(),
-                }
+                waiter.wake();
             }
             for waiter in queue.by_bytes.take().into_values() {
                 waiter.fetch.wake();
@@ -280,7 +311,7 @@ impl FetchWait {
         self.is_woken.set(true);
         let waker = self.waker.take();
         if let Some(waker) = waker {
-            waker.wake();
+            wake_last(waker);
         }
     }
 
@@ -297,9 +328,42 @@ impl FetchWait {
     }
 }
 
-/// The entry of a fetch in the waiters of one partition. Dropping it removes the fetch from there.
+/// The watches of one consumer whose partitions may have changed. The consumer names each watch by
+/// a token. So it learns which partitions to read, and the others keep their watches.
+#[derive(Debug, Default)]
+pub struct ChangedWatches {
+    tokens: RefCell<Vec<u64>>,
+    waker: RefCell<Option<Waker>>,
+}
+
+impl ChangedWatches {
+    /// Adds a watch, and wakes the task that waits for one.
+    pub fn add(&self, token: u64) {
+        self.tokens.borrow_mut().push(token);
+        if let Some(waker) = self.waker.take() {
+            wake_last(waker);
+        }
+    }
+
+    /// Removes one of the watches.
+    pub fn pop(&self) -> Option<u64> {
+        self.tokens.borrow_mut().pop()
+    }
+
+    /// Ready while there is a watch. Only the last task that has polled is woken.
+    pub fn poll_any(&self, cx: &Context<'_>) -> Poll<()> {
+        if !self.tokens.borrow().is_empty() {
+            return Poll::Ready(());
+        }
+        self.waker.replace(Some(cx.waker().clone()));
+        Poll::Pending
+    }
+}
+
+/// The entry of a fetch or a watch in the waiters of one partition. Dropping it removes it from
+/// there.
 #[derive(Debug)]
-pub(super) struct FetchEntry {
+pub struct FetchEntry {
     waiters: Rc<Waiters>,
     end: End,
     /// `None` if bytes are counted for the fetch.
@@ -408,6 +472,41 @@ mod tests {
             drop(entries);
             assert!(partitions.iter().all(|partition| partition.len() == 0));
         }
+    }
+
+    #[test]
+    fn a_commit_wakes_its_producers_before_the_fetches_that_waited_longer() {
+        let commit = async {
+            let partitions = [(); 2].map(|()| Rc::new(Waiters::default()));
+            let order = Rc::new(RefCell::new(Vec::new()));
+            let noted = |name, wait: Pin<Box<dyn Future<Output = ()>>>| {
+                let order = Rc::clone(&order);
+                streambus_shards::spawn(async move {
+                    wait.await;
+                    order.borrow_mut().push(name);
+                })
+            };
+            let end = End::HighWatermark;
+            let fetch = FetchWait::new(1);
+            let changed = Rc::<ChangedWatches>::default();
+            let _fetch = partitions[0].add_fetch(&fetch, end, Offset(0), 1);
+            let _watch = partitions[0].add_watch(&changed, 7, end, Offset(0));
+            let tasks = [
+                noted("fetch", Box::pin(async move { fetch.woken().await })),
+                noted("watch", Box::pin(poll_fn(move |cx| changed.poll_any(cx)))),
+                noted("produce", Box::pin(partitions[1].reach(end, Offset(5)))),
+            ];
+            streambus_shards::yield_now().await;
+            for partition in &partitions {
+                partition.wake_up_to(end, Offset(5), || 1);
+            }
+            for task in tasks {
+                task.await;
+            }
+            order.take()
+        };
+        let order = streambus_shards::run_alone(commit).expect("an executor");
+        assert_eq!(order, ["produce", "fetch", "watch"]);
     }
 
     #[test]

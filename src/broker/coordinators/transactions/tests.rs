@@ -191,14 +191,17 @@ impl Rig {
             isolation,
             current_leader_epoch: -1,
         };
+        let shard = &self.shard;
+        let mut found = Vec::new();
         asks::read(
-            &self.shard.fetcher,
-            &self.shard.messenger,
-            vec![item],
+            &shard.fetcher,
+            &shard.messenger,
+            &[item],
             1 << 20,
+            &mut found,
         )
-        .await
-        .remove(0)
+        .await;
+        found.remove(0)
     }
 
     /// Waits until readers of committed records see everything, and returns what they skip.

@@ -6,7 +6,9 @@ mod scope;
 mod wait;
 
 use std::cell::Cell;
+use std::future::poll_fn;
 use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use rustc_hash::FxHashMap;
@@ -25,17 +27,16 @@ use streambus_rules::partition::Isolation;
 use streambus_rules::partition::refusals::TopicRef;
 use streambus_rules::tiers::ReaderId;
 use streambus_settings::limits::LimitsConfig;
-use streambus_shards::sync::either;
-use streambus_shards::{Buf, now, timeout};
+use streambus_shards::{Buf, Instant, now, timeout};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::Span;
 
 use super::leaders::Leaders;
 use crate::access::{Operation, ResourceName};
 use crate::call::Call;
-use crate::call::topics::partition;
 use crate::close_reason::CloseReason;
 use crate::conn::Conn;
+use crate::fetch_reads::FetchReads;
 use crate::fetch_sessions::{LastResponse, Plan, SessionRequest};
 use crate::host::Host;
 use crate::read_position::ReadPosition;
@@ -159,7 +160,10 @@ pub async fn fetch(
     let owner = &call.conn.principal;
     let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
     let mut scope = match planned {
-        Ok(plan) => FetchScope::new(plan, &call.conn, call.sessions(), call.metadata_index()),
+        Ok(plan) => {
+            let index = call.metadata_index();
+            FetchScope::new(plan, &call.conn, call.sessions(), index, began)
+        }
         Err(code) => {
             let refused = FetchResponse {
                 error_code: code.into(),
@@ -169,18 +173,20 @@ pub async fn fetch(
         }
     };
     let figures = &call.metrics().fetch;
-    let parse = began.elapsed();
-    let mut waited = Duration::ZERO;
+    let mut clock = StageClock::new(began);
+    let parse = clock.lap();
     figures.parse_ns.record(nanos(parse));
-    let (keys, mut outcomes) = read_enough(call, &mut scope, &options, &mut waited).await;
-    for outcome in &mut outcomes {
+    let mut reads = call.conn.reads.take().unwrap_or_default();
+    read_enough(call, &mut scope, &options, &mut reads, &mut clock).await;
+    for outcome in &mut reads.outcomes {
         if outcome.error == ErrorCode::OffsetNotAvailable {
             // All clients know this code, look for the leader, and ask again.
             *outcome = ReadOutcome::failed(ErrorCode::NotLeaderOrFollower);
         }
     }
-    let found = now();
-    let bytes: usize = outcomes.iter().map(ReadOutcome::bytes).sum();
+    let found = clock.last;
+    let waited = clock.waited;
+    let bytes: usize = reads.outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
     call.pay_fetch(bytes);
     if let Some(trace) = &mut reply_to.trace {
@@ -195,12 +201,38 @@ pub async fn fetch(
     // From here the response goes to the socket without another wait. The socket's side counts it
     // from then on.
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(bytes));
-    let plan = scope.finish(call, &options, &keys, &outcomes).await;
-    count_by_topic(call, &plan.wanted, &outcomes).await;
-    let slices = encode_response(call, &plan, outcomes, options.isolation, reply_to).await;
-    figures.respond_ns.record(nanos(found.elapsed()));
-    figures.total_ns.record(nanos(began.elapsed()));
+    scope.finish(call, &options, &reads).await;
+    count_by_topic(call, &scope.plan.wanted, &reads).await;
+    let outcomes = &mut reads.outcomes;
+    let slices = encode_response(call, &scope.plan, outcomes, options.isolation, reply_to).await;
+    reads.clear_reads();
+    call.conn.reads.replace(Some(reads));
+    figures.respond_ns.record(nanos(clock.lap()));
+    figures.total_ns.record(nanos(clock.last.since(began)));
     slices
+}
+
+/// Times the stages of a fetch. One look at the clock ends a stage and begins the next.
+struct StageClock {
+    /// When the current stage began.
+    last: Instant,
+    /// The time in which the fetch has only waited.
+    waited: Duration,
+}
+
+impl StageClock {
+    fn new(began: Instant) -> StageClock {
+        StageClock {
+            last: began,
+            waited: Duration::ZERO,
+        }
+    }
+
+    /// Ends a stage, and returns its time.
+    fn lap(&mut self) -> Duration {
+        let began = std::mem::replace(&mut self.last, now());
+        self.last.since(began)
+    }
 }
 
 fn describe(span: &mut Span, call: &Call, wanted: &[ReadPosition], isolation: Isolation) {
@@ -220,162 +252,191 @@ fn describe(span: &mut Span, call: &Call, wanted: &[ReadPosition], isolation: Is
 }
 
 /// Counts the bytes and records sent for each topic.
-async fn count_by_topic(call: &Call, wanted: &[ReadPosition], outcomes: &[ReadOutcome]) {
+async fn count_by_topic(call: &Call, wanted: &[ReadPosition], reads: &FetchReads) {
     let figures = &call.metrics().topics;
     let mut steps = Steps::default();
-    for (wanted, outcome) in wanted.iter().zip(outcomes) {
+    for ((wanted, key), outcome) in wanted.iter().zip(&reads.keys).zip(&reads.outcomes) {
         // Not always the number of records: the first batch may begin before the requested offset,
         // and compaction leaves gaps.
         let records = outcome.next_offset.saturating_sub(wanted.fetch_offset);
-        if outcome.records.is_empty() || records <= 0 {
-            continue;
+        if let Ok(key) = key
+            && !outcome.records.is_empty()
+            && records > 0
+        {
+            figures.sent(key.topic, outcome.bytes() as u64, records.unsigned_abs());
+            steps.next().await;
         }
-        if let Ok(topic) = call.resolve(Operation::Read, &wanted.topic) {
-            figures.sent(topic.id, outcome.bytes() as u64, records.unsigned_abs());
-        }
-        steps.next().await;
     }
 }
 
-/// Reads until there is enough, an error occurs, or the time is up. Adds its waits to `idle`.
+/// Reads until there is enough, an error occurs, or the time is up.
 async fn read_enough(
     call: &Call,
     scope: &mut FetchScope,
     options: &FetchOptions,
-    idle: &mut Duration,
-) -> (Keys, Vec<ReadOutcome>) {
-    let began = now();
-    let limits = &call.config().limits;
+    reads: &mut FetchReads,
+    clock: &mut StageClock,
+) {
+    let began = clock.last;
     let figures = &call.metrics().fetch;
     loop {
         // Later requests of this connection hold room that other connections may wait for.
         let (crowded, crowded_wait_max) = call.in_flight().crowded();
-        let crowded = either(crowded, call.rights_changed());
+        let rights_changed = call.rights_changed();
         scope.refresh(call.sessions(), call.metadata_index());
-        let wanted = &scope.plan.wanted;
-        let (keys, mut items) = resolve_reads(call, wanted, options).await;
-        let responses = call.responses();
-        let room::ReadLimit {
-            bytes_max,
-            is_exhausted,
-        } = room::limit_reads(
-            responses,
-            call.fetch_bytes_max(),
-            options.bytes_max,
-            &mut items,
-        );
-        let outcomes = read_once(call, &keys, items, bytes_max).await;
-        if is_exhausted && room::is_lacking(&outcomes) {
-            let is_draining = || call.is_draining();
-            let in_flight = call.in_flight();
+        let limit = read_once(call, &scope.plan.wanted, options, reads).await;
+        figures.read_ns.record(nanos(clock.lap()));
+        if limit.is_exhausted && room::is_lacking(&reads.outcomes) {
             let room = room::wait(
-                responses,
-                in_flight,
-                is_draining,
+                call.responses(),
+                call.in_flight(),
+                || call.is_draining(),
                 options.max_wait,
                 began,
-                idle,
+                &mut clock.waited,
             );
-            if Box::pin(room).await {
+            let has_room = Box::pin(room).await;
+            clock.lap();
+            if has_room {
                 continue;
             }
-            return (keys, outcomes);
+            return;
         }
-        // After a failed download, a client would ask again at once.
-        let failed = outcomes
-            .iter()
-            .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
-        let mut max_wait = options.max_wait;
-        let mut bytes_min = options.bytes_min;
-        if needs_download(&outcomes) {
-            // An empty response would look like the end of the log, so a fetch waits for a download
-            // even if it waits for nothing else.
-            max_wait = max_wait.max(call.download_wait());
-            bytes_min = 1;
-        }
-        let left = (began + max_wait.min(crowded_wait_max)).since(now());
-        let full =
-            call.parked().get() + wanted.len() > limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-        let is_empty = wanted.is_empty() && !scope.is_narrow();
-        let found = wanted.iter().zip(&outcomes);
-        let found = found.map(|(wanted, outcome)| partition_read(wanted, outcome));
-        let can_park = !(failed || is_empty || left.is_zero() || full || call.is_draining());
-        // The quiet partitions may still bring what is missing.
-        let skipped = scope.is_narrow().then_some(PartitionRead {
-            bytes: 0,
-            bytes_max,
-            end: ReadEnd::NoMore,
-        });
-        let readiness =
-            can_park.then(|| check_readiness(bytes_min, bytes_max, found.chain(skipped)));
-        let Some(Readiness::Wait { missing }) = readiness else {
-            if scope.is_narrow() && outcomes.iter().all(|it| it.records.is_empty()) {
+        let (max_wait, missing) = plan_wait(call, scope, options, &reads.outcomes, limit.bytes_max);
+        let left = (began + max_wait.min(crowded_wait_max)).since(clock.last);
+        let Some(missing) = missing.filter(|_| !left.is_zero()) else {
+            if scope.is_narrow() && reads.outcomes.iter().all(|it| it.records.is_empty()) {
                 scope.widen(call.sessions());
                 continue;
             }
-            return (keys, outcomes);
+            return;
         };
-        let waits = keys.into_iter().zip(wanted.iter().zip(&outcomes));
-        let waits = waits.filter_map(|(key, (wanted, outcome))| {
-            let key = key.ok()?;
-            Some(options.more_records(key, options.replica(call, key), wanted, outcome))
-        });
-        let waits = waits.collect();
-        // A waiting fetch holds no records.
-        drop(outcomes);
-        let _parked = Tally::new(call.parked(), wanted.len());
-        let waiting = now();
-        {
-            // Each future that takes this one by value would have room for it twice.
-            let more = pin!(call.await_records(waits, missing));
-            let woken = pin!(either(more, scope.woken()));
-            // The result does not matter: the loop reads again either way.
-            let _ = timeout(left, either(woken, crowded)).await;
+        let wanted = &scope.plan.wanted;
+        for ((key, wanted), outcome) in reads.keys.iter().zip(wanted).zip(&reads.outcomes) {
+            if let Ok(key) = *key {
+                let replica = options.replica(call, key);
+                let wait = options.more_records(key, replica, wanted, outcome);
+                reads.waits.push(wait);
+            }
         }
-        let wait = waiting.elapsed();
+        // A waiting fetch holds no records.
+        reads.clear_reads();
+        let _parked = Tally::new(call.parked(), wanted.len());
+        {
+            // Each future that takes one of these by value would have room for it twice.
+            let mut more = pin!(call.await_records(&reads.waits, missing));
+            let mut woken = pin!(scope.woken());
+            let mut crowded = pin!(crowded);
+            let mut rights_changed = pin!(rights_changed);
+            let any = poll_fn(|cx| {
+                let is_over = woken.as_mut().poll(cx).is_ready()
+                    || more.as_mut().poll(cx).is_ready()
+                    || crowded.as_mut().poll(cx).is_ready()
+                    || rights_changed.as_mut().poll(cx).is_ready();
+                if is_over {
+                    Poll::Ready(())
+                } else {
+                    Poll::Pending
+                }
+            });
+            // The result does not matter: the loop reads again either way.
+            let _ = timeout(left, any).await;
+        }
+        reads.clear_waits();
+        let wait = clock.lap();
         figures.wait_ns.record(nanos(wait));
-        *idle += wait;
+        clock.waited += wait;
         if call.is_draining() {
             scope.widen(call.sessions());
             let code = ErrorCode::NotLeaderOrFollower;
-            let refused = |_| (Err(code), ReadOutcome::failed(code));
-            return scope.plan.wanted.iter().map(refused).unzip();
+            let count = scope.plan.wanted.len();
+            reads.keys.resize(count, Err(code));
+            reads.outcomes.resize(count, ReadOutcome::failed(code));
+            return;
         }
     }
 }
 
-/// Reads each partition, without a wait for records.
+/// How long a fetch with these results may wait in all, and for how many more bytes. `None` if it
+/// must be answered now.
+fn plan_wait(
+    call: &Call,
+    scope: &FetchScope,
+    options: &FetchOptions,
+    outcomes: &[ReadOutcome],
+    bytes_max: usize,
+) -> (Duration, Option<usize>) {
+    let wanted = &scope.plan.wanted;
+    // After a failed download, a client would ask again at once.
+    let failed = outcomes
+        .iter()
+        .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
+    let mut max_wait = options.max_wait;
+    let mut bytes_min = options.bytes_min;
+    if needs_download(outcomes) {
+        // An empty response would look like the end of the log, so a fetch waits for a download
+        // even if it waits for nothing else.
+        max_wait = max_wait.max(call.download_wait());
+        bytes_min = 1;
+    }
+    let parked_max = call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
+    let full = call.parked().get() + wanted.len() > parked_max;
+    let is_empty = wanted.is_empty() && !scope.is_narrow();
+    if failed || is_empty || full || call.is_draining() {
+        return (max_wait, None);
+    }
+    let found = wanted.iter().zip(outcomes);
+    let found = found.map(|(wanted, outcome)| partition_read(wanted, outcome));
+    // The quiet partitions may still bring what is missing.
+    let skipped = scope.is_narrow().then_some(PartitionRead {
+        bytes: 0,
+        bytes_max,
+        end: ReadEnd::NoMore,
+    });
+    match check_readiness(bytes_min, bytes_max, found.chain(skipped)) {
+        Readiness::Answer => (max_wait, None),
+        Readiness::Wait { missing } => (max_wait, Some(missing)),
+    }
+}
+
+/// Reads each partition, without a wait for records. Returns the limit of that read.
 async fn read_once(
     call: &Call,
-    keys: &Keys,
-    items: Vec<ReadItem>,
-    bytes_max: usize,
-) -> Vec<ReadOutcome> {
-    let reading = now();
+    wanted: &[ReadPosition],
+    options: &FetchOptions,
+    reads: &mut FetchReads,
+) -> room::ReadLimit {
+    let batch_bytes_max = resolve_reads(call, wanted, options, reads).await;
+    let FetchReads {
+        keys,
+        items,
+        outcomes,
+        ..
+    } = reads;
+    let quota_bytes_max = call.fetch_bytes_max();
+    let limit = room::limit_reads(call.responses(), quota_bytes_max, options.bytes_max, items);
     // Reserve the room before reading, so that concurrent reads do not count on the same room.
     // The first batch may exceed the limit, and its size is unknown until it is read.
-    let whole = items.iter().filter(|item| item.whole_first);
-    let reserved = bytes_max.max(call.batch_bytes_max(whole.map(|item| item.key.topic)));
+    let first_bytes_max = if limit.is_exhausted {
+        0
+    } else {
+        batch_bytes_max
+    };
+    let reserved = limit.bytes_max.max(first_bytes_max);
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(reserved));
-    let read = call.read(items, bytes_max).await;
-    call.metrics()
-        .fetch
-        .read_ns
-        .record(nanos(reading.elapsed()));
-    if read.len() == keys.len() {
-        return read;
+    call.read(items, limit.bytes_max, outcomes).await;
+    if outcomes.len() < keys.len() {
+        let mut read = std::mem::replace(outcomes, Vec::with_capacity(keys.len())).into_iter();
+        let mut steps = Steps::default();
+        for key in keys {
+            steps.next().await;
+            outcomes.push(match key {
+                Ok(_) => read.next().unwrap_or_default(),
+                Err(code) => ReadOutcome::failed(*code),
+            });
+        }
     }
-    let mut read = read.into_iter();
-    let mut steps = Steps::default();
-    let mut outcomes = Vec::with_capacity(keys.len());
-    for key in keys {
-        steps.next().await;
-        outcomes.push(match key {
-            Ok(_) => read.next().unwrap_or_default(),
-            Err(code) => ReadOutcome::failed(*code),
-        });
-    }
-    outcomes
+    limit
 }
 
 /// Whether the client must get this result at once. A replica that is not sure where its log ends
@@ -427,16 +488,21 @@ impl Drop for Tally<'_> {
     }
 }
 
-type Keys = Vec<Result<PartitionKey, ErrorCode>>;
-
-/// The keys of the requested partitions, and a read for each that exists.
+/// Lists the keys of the requested partitions, and a read for each that exists. Returns the largest
+/// batch that their topics accept.
 async fn resolve_reads(
     call: &Call,
     wanted: &[ReadPosition],
     options: &FetchOptions,
-) -> (Keys, Vec<ReadItem>) {
-    let mut keys = Keys::with_capacity(wanted.len());
-    let mut items = Vec::new();
+    reads: &mut FetchReads,
+) -> usize {
+    let FetchReads {
+        keys, items, topic, ..
+    } = reads;
+    keys.clear();
+    keys.reserve(wanted.len());
+    items.clear();
+    let mut batch_bytes_max = 0;
     let mut steps = Steps::default();
     let is_denied = options.is_follower
         && call
@@ -447,10 +513,11 @@ async fn resolve_reads(
         let topic = if is_denied {
             Err(ErrorCode::TopicAuthorizationFailed)
         } else {
-            call.resolve(Operation::Read, &wanted.topic)
+            call.resolve_to_read(&wanted.topic, topic)
         };
-        let key = topic.and_then(|topic| partition(&topic, wanted.index));
-        if let Ok(key) = key {
+        let key = topic.and_then(|topic| topic.partition(wanted.index));
+        if let (Ok(topic), Ok(key)) = (topic, key) {
+            batch_bytes_max = batch_bytes_max.max(topic.batch_bytes_max);
             items.push(ReadItem {
                 key,
                 from: wanted.fetch_offset,
@@ -464,7 +531,7 @@ async fn resolve_reads(
         }
         keys.push(key);
     }
-    (keys, items)
+    batch_bytes_max
 }
 
 /// The aborted transactions that a `read_committed` consumer must skip. Null for other consumers,
@@ -493,6 +560,32 @@ struct TopicPart<'a> {
     partitions: ArrayBuilder<PartitionData<'static>>,
     /// The batches of each partition that has some, in the order of `partitions`.
     records: Vec<Vec<Buf>>,
+}
+
+/// The topics of a response, in the order of their first partitions. Most responses have one, which
+/// needs no list.
+#[derive(Default)]
+struct TopicParts<'a> {
+    earlier: Vec<TopicPart<'a>>,
+    places: FxHashMap<&'a TopicRef, usize>,
+    newest: Option<TopicPart<'a>>,
+}
+
+impl<'a> TopicParts<'a> {
+    fn part_of(&mut self, topic: &'a TopicRef, version: i16) -> &mut TopicPart<'a> {
+        if let Some(place) = self.places.get(topic) {
+            return &mut self.earlier[*place];
+        }
+        if let Some(other) = self.newest.take_if(|part| part.topic != topic) {
+            self.places.insert(other.topic, self.earlier.len());
+            self.earlier.push(other);
+        }
+        self.newest.get_or_insert_with(|| TopicPart {
+            topic,
+            partitions: ArrayBuilder::new(version, FetchResponse::FLEXIBLE_FROM),
+            records: Vec::new(),
+        })
+    }
 }
 
 /// The leader of a partition that is led elsewhere (KIP-951).
@@ -528,13 +621,12 @@ fn leader_endpoints(leaders: &Leaders<'_, impl Host>) -> Array<'static, NodeEndp
 async fn encode_response(
     call: &Call,
     plan: &Plan,
-    outcomes: Vec<ReadOutcome>,
+    outcomes: &mut [ReadOutcome],
     isolation: Isolation,
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let mut leaders = Leaders::new(call);
-    let mut topics: Vec<TopicPart<'_>> = Vec::new();
-    let mut places: FxHashMap<&TopicRef, usize> = FxHashMap::default();
+    let mut topics = TopicParts::default();
     let mut steps = Steps::default();
     for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;
@@ -542,7 +634,7 @@ async fn encode_response(
         let last_sent = LastResponse {
             high_watermark: outcome.high_watermark,
             log_start: outcome.log_start,
-            failed: ends_the_wait(&outcome),
+            failed: ends_the_wait(outcome),
         };
         let mut sessions = call.sessions().borrow_mut();
         let changed = sessions.changed(plan, wanted, last_sent, bytes > 0);
@@ -550,25 +642,17 @@ async fn encode_response(
         if !changed {
             continue;
         }
-        let place = *places.entry(&wanted.topic).or_insert_with(|| {
-            let partitions = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
-            topics.push(TopicPart {
-                topic: &wanted.topic,
-                partitions,
-                records: Vec::new(),
-            });
-            topics.len() - 1
-        });
+        let part = topics.part_of(&wanted.topic, reply_to.version);
         let topic = &wanted.topic;
         let index = wanted.index;
-        topics[place].partitions.push(PartitionData {
+        part.partitions.push(PartitionData {
             current_leader: current_leader(&mut leaders, call.version, outcome.error, topic, index),
             partition_index: wanted.index,
             error_code: outcome.error.into(),
             high_watermark: outcome.high_watermark,
             last_stable_offset: outcome.last_stable_offset,
             log_start_offset: outcome.log_start,
-            aborted_transactions: aborted_transactions(isolation, &outcome),
+            aborted_transactions: aborted_transactions(isolation, outcome),
             records: Records::Splice(bytes),
             preferred_read_replica: outcome.closer.map_or(-1, |copy| {
                 call.routing(|shown| shown.broker_of(copy.node, copy.lane).0)
@@ -576,20 +660,24 @@ async fn encode_response(
             ..PartitionData::default()
         })?;
         if bytes > 0 {
-            topics[place].records.push(outcome.records);
+            part.records.push(std::mem::take(&mut outcome.records));
         }
     }
     let mut records = Vec::new();
     let mut responses = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
-    for part in topics {
-        records.extend(part.records);
+    for mut part in topics.earlier.into_iter().chain(topics.newest) {
+        if records.is_empty() {
+            records = part.records;
+        } else {
+            records.append(&mut part.records);
+        }
         steps.next().await;
         let mut response = FetchableTopicResponse {
             partitions: part.partitions.finish(),
             ..FetchableTopicResponse::default()
         };
         match part.topic {
-            TopicRef::Name(name) => response.topic = name.to_string().into(),
+            TopicRef::Name(name) => response.topic = (&**name).into(),
             TopicRef::Id(id) => response.topic_id = *id,
         }
         responses.push_with(response.partitions.len(), response)?;

@@ -7,13 +7,14 @@ use streambus_broker_shard::asks::{
     ReadItem, ReadOutcome,
 };
 use streambus_broker_shard::remote::Markers;
+use streambus_metadata::MetadataIndex;
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::CoreId;
 use streambus_storage::PartitionKey;
 
 use super::{Call, racks};
 use crate::quiet_partitions::QuietPartitions;
-use crate::read_position::{FetchedAt, FetchedName};
+use crate::read_position::ReadPosition;
 
 impl Call {
     /// How long a fetch without records waits for the store.
@@ -30,42 +31,45 @@ impl Call {
         )
     }
 
-    /// Reads about `bytes_max` in total. The results are in the order of the items.
+    /// Reads about `bytes_max` in total. The results replace `outcomes`, in the order of the items.
     pub(crate) fn read(
         &self,
-        items: Vec<ReadItem>,
+        items: &[ReadItem],
         bytes_max: usize,
-    ) -> impl Future<Output = Vec<ReadOutcome>> {
-        asks::read(
-            &self.broker.shard.fetcher,
-            &self.broker.shard.messenger,
-            items,
-            bytes_max,
-        )
+        outcomes: &mut Vec<ReadOutcome>,
+    ) -> impl Future<Output = ()> {
+        let shard = &self.broker.shard;
+        asks::read(&shard.fetcher, &shard.messenger, items, bytes_max, outcomes)
     }
 
     /// Waits until about `missing` more bytes can be read.
-    pub(crate) fn await_records(
-        &self,
-        items: Vec<AwaitItem>,
-        missing: usize,
-    ) -> impl Future<Output = ()> {
-        asks::await_records(&self.broker.shard.messenger, items, missing)
+    pub(crate) async fn await_records(&self, items: &[AwaitItem], missing: usize) {
+        let shard = &self.broker.shard;
+        if shard.messenger.owns_all(items.iter().map(|item| item.key)) {
+            return shard.fetcher.await_records(items, missing).await;
+        }
+        // Boxed, so that the future of every fetch does not grow by it.
+        Box::pin(asks::await_records(
+            &shard.messenger,
+            items.to_vec(),
+            missing,
+        ))
+        .await;
     }
 
-    /// Adds partitions to the quiet ones of a consumer.
-    pub(crate) async fn watch(
-        &self,
-        quiet: &QuietPartitions,
-        partitions: Vec<(FetchedName, FetchedAt, AwaitItem)>,
-    ) {
-        quiet
-            .watch(
-                &self.broker.shard.messenger,
-                &self.broker.watched,
-                partitions,
-            )
-            .await;
+    /// A consumer's quiet partitions, without any yet.
+    pub(crate) fn no_quiet_partitions(&self, index: MetadataIndex) -> QuietPartitions {
+        QuietPartitions::new(index, &self.broker.watched)
+    }
+
+    /// Adds a partition to the quiet ones of a consumer. Call [`Call::watch_elsewhere`] afterwards.
+    pub(crate) fn watch(&self, quiet: &QuietPartitions, wanted: &ReadPosition, item: AwaitItem) {
+        quiet.watch(&self.broker.shard.fetcher, wanted, item);
+    }
+
+    /// Begins the watches that need other cores.
+    pub(crate) fn watch_elsewhere(&self, quiet: &QuietPartitions) -> impl Future<Output = ()> {
+        quiet.watch_elsewhere(&self.broker.shard.messenger)
     }
 
     /// The replica that serves a consumer in this rack.

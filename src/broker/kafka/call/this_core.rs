@@ -106,7 +106,7 @@ impl Call {
         self.broker.shard.image(|image| image.index())
     }
 
-    /// The fetch sessions. They hold names, which each fetch resolves again.
+    /// The fetch sessions. They hold names, which a fetch resolves.
     pub(crate) fn sessions(&self) -> &RefCell<FetchSessions> {
         &self.broker.sessions
     }

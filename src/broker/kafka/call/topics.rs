@@ -13,6 +13,7 @@ use streambus_storage::PartitionKey;
 
 use super::Call;
 use crate::access::{Operation, ResourceName};
+use crate::fetch_reads::ReadableTopic;
 use crate::host::Host;
 
 /// The key of no partition. A question has it until its partition is resolved.
@@ -102,6 +103,33 @@ impl<H: Host> Call<H> {
             }
         }
         Ok(found)
+    }
+
+    /// As [`Call::resolve`] for a fetch. `last` is the topic that this has last returned on the
+    /// connection. It stays valid until the metadata change.
+    ///
+    /// # Errors
+    /// The error code for the partitions of this topic.
+    pub(crate) fn resolve_to_read<'t>(
+        &self,
+        name: &TopicRef,
+        last: &'t mut Option<ReadableTopic>,
+    ) -> Result<&'t ReadableTopic, ErrorCode> {
+        let index = self.broker.image(|image| image.index());
+        // The audit log repeats a grant from time to time.
+        let is_logged = self.conn.audit.is_some() && self.broker.config().audit.grants;
+        last.take_if(|it| is_logged || it.index != index || it.name != *name);
+        if let Some(known) = last {
+            return Ok(known);
+        }
+        let topic = self.resolve(Operation::Read, name)?;
+        Ok(last.insert(ReadableTopic {
+            name: name.clone(),
+            index,
+            id: topic.id,
+            partitions: topic.partition_count(),
+            batch_bytes_max: self.batch_bytes_max(std::iter::once(topic.id)),
+        }))
     }
 
     /// The broker's own topics hold the groups and transactions of all tenants. So if there are

@@ -64,6 +64,7 @@ const COALESCED_BYTES_MAX: usize = 1 << 20;
 enum ResponseBody {
     Now(Slices),
     Later(ResponseFuture),
+    Fetched(ResponseFuture),
 }
 
 /// A response in the queue, and the memory that it holds until it is sent.
@@ -278,6 +279,10 @@ async fn read(
             Ok(Answer::Later(later) | Answer::AfterMembers(later)) => {
                 let bytes = size_of_val(&*later);
                 (ResponseBody::Later(timed(conn, later)), bytes)
+            }
+            Ok(Answer::Fetched(later)) => {
+                let bytes = size_of_val(&*later);
+                (ResponseBody::Fetched(timed(conn, later)), bytes)
             }
             Err(refused) => {
                 shared.give_back(charge);
@@ -541,6 +546,7 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Socket, shared: Rc<Co
             shared.queued.notified().await;
             continue;
         };
+        let is_fetch = matches!(answer, ResponseBody::Fetched(_));
         let mut slices = match settle(answer).await {
             Ok(slices) => slices,
             // The node has logged this once, for all clients.
@@ -550,10 +556,12 @@ async fn write(broker: Rc<Broker>, conn: Rc<Conn>, stream: Socket, shared: Rc<Co
                 break;
             }
         };
-        gather(&shared, &mut slices, &mut charge).await;
+        if !shared.queue.borrow().is_empty() {
+            gather(&shared, &mut slices, &mut charge).await;
+        }
         let bytes = bytes_of(&slices);
         let mut answers = Answers::new(&broker, &shared, bytes);
-        let outcome = send(&stream, slices, limit, &mut answers).await;
+        let outcome = send(&stream, slices, is_fetch, limit, &mut answers).await;
         drop(answers);
         shared.give_back(charge);
         shared.sent.notify_one();
@@ -595,7 +603,7 @@ fn bytes_of(slices: &Slices) -> usize {
 async fn settle(queued: ResponseBody) -> Result<Slices, CloseReason> {
     match queued {
         ResponseBody::Now(slices) => Ok(slices),
-        ResponseBody::Later(later) => later.await,
+        ResponseBody::Later(later) | ResponseBody::Fetched(later) => later.await,
     }
 }
 
@@ -615,9 +623,13 @@ async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Char
         else {
             return;
         };
+        let requeued = match answer {
+            ResponseBody::Fetched(_) => ResponseBody::Fetched,
+            ResponseBody::Now(_) | ResponseBody::Later(_) => ResponseBody::Later,
+        };
         let more = match answer {
             ResponseBody::Now(more) => Ok(more),
-            ResponseBody::Later(mut later) => {
+            ResponseBody::Later(mut later) | ResponseBody::Fetched(mut later) => {
                 match poll_fn(|cx| Poll::Ready(later.as_mut().poll(cx))).await {
                     Poll::Ready(Ok(more)) => Ok(more),
                     Poll::Ready(Err(refused)) => {
@@ -631,7 +643,7 @@ async fn gather(shared: &ConnectionState, slices: &mut Slices, charge: &mut Char
             Ok(more) => more,
             Err(later) => {
                 shared.queue.borrow_mut().push_front(QueuedResponse {
-                    answer: ResponseBody::Later(later),
+                    answer: requeued(later),
                     charge: more_charge,
                 });
                 return;

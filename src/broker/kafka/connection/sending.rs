@@ -93,18 +93,28 @@ impl Drop for Answers<'_> {
 }
 
 /// Sends slices as fast as the client reads them. `limit` is the time allowed for each step of
-/// progress.
+/// progress. With `together`, they may wait for those of other connections, to share a system call.
 ///
 /// # Errors
 /// [`SendError`]: close the connection.
 pub(super) async fn send(
     socket: &Socket,
     slices: Slices,
+    together: bool,
     limit: Duration,
     answers: &mut Answers<'_>,
 ) -> Result<(), SendError> {
     match socket {
-        Socket::Tcp(stream) => send_over_tcp(stream, slices, limit, answers).await,
+        Socket::Tcp(stream) => {
+            let mut begun = (0, WriteCursor::default());
+            if together {
+                begun = stream.write_together(&slices).await;
+            }
+            if begun.1.all(&slices) {
+                return Ok(());
+            }
+            send_over_tcp(stream, slices, begun, limit, answers).await
+        }
         // Boxed, so that the task of every connection does not grow by it.
         Socket::InProcess(pipe) => Box::pin(send_in_process(pipe, slices, limit, answers)).await,
     }
@@ -146,11 +156,10 @@ async fn send_in_process(
 async fn send_over_tcp(
     stream: &Stream,
     mut slices: Slices,
+    (mut sent, mut written): (usize, WriteCursor),
     limit: Duration,
     answers: &mut Answers<'_>,
 ) -> Result<(), SendError> {
-    let mut written = WriteCursor::default();
-    let mut sent = 0;
     let mut progress_deadline: Option<ProgressDeadline> = None;
     // Check once before the deadline passes.
     let began = now();

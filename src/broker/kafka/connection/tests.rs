@@ -2,6 +2,7 @@
 
 mod in_process;
 mod memory;
+mod tail;
 
 use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
@@ -47,6 +48,10 @@ fn produce(acks: i16) -> Vec<u8> {
 }
 
 fn produce_of(acks: i16, value_bytes: usize) -> Vec<u8> {
+    produce_to(0, acks, value_bytes)
+}
+
+fn produce_to(index: i32, acks: i16, value_bytes: usize) -> Vec<u8> {
     let mut builder = BatchBuilder::new(Codec::None);
     builder.push(&NewRecord {
         timestamp: wall_ms(),
@@ -55,7 +60,7 @@ fn produce_of(acks: i16, value_bytes: usize) -> Vec<u8> {
     });
     let batch = builder.build();
     let partition = PartitionProduceData {
-        index: 0,
+        index,
         records: Records::Bytes(&batch),
     };
     let topic = TopicProduceData {

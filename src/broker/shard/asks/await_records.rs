@@ -11,9 +11,9 @@ use streambus_shards::{Traffic, spawn};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, CoreItems, let_others_run};
-use super::{Ask, ReadFrom};
+use super::{Ask, Fetcher, ReadFrom};
 use crate::Messenger;
-use crate::waiters::{End, FetchWait};
+use crate::waiters::{ChangedWatches, End, FetchEntry, FetchWait};
 use crate::{LongWork, Shard};
 
 /// Partitions that a fetch waits for.
@@ -32,14 +32,36 @@ impl Ask for AwaitRecords {
     const TRAFFIC: Traffic = Traffic::Wait;
 
     async fn run(self, shard: Rc<Shard>) {
-        let fetch = FetchWait::new(self.missing_bytes);
+        let wait = shard.fetcher.await_records(&self.items, self.missing_bytes);
+        wait.await;
+    }
+}
+
+impl Fetcher {
+    /// Watches a partition for any record after those that were seen. `None` if this core cannot
+    /// serve it, or if it has such records already.
+    pub fn watch(
+        &self,
+        item: &AwaitItem,
+        changed: &Rc<ChangedWatches>,
+        token: u64,
+    ) -> Option<FetchEntry> {
+        let hosted = self.partitions.readable(item.key, item.replica)?;
+        let end = End::seen_by(item.isolation);
+        let is_quiet = hosted.end(end) == item.seen;
+        is_quiet.then(|| hosted.waiters().add_watch(changed, token, end, item.seen))
+    }
+
+    /// Waits until partitions of this core have gained `missing_bytes` in total. May return early.
+    pub async fn await_records(&self, items: &[AwaitItem], missing_bytes: usize) {
+        let fetch = FetchWait::new(missing_bytes);
         // Dropping these ends the waits.
-        let mut entries = Vec::with_capacity(self.items.len());
+        let mut entries = Vec::with_capacity(items.len());
         let mut work = LongWork::default();
         let mut downloads = Vec::new();
-        for (index, item) in self.items.iter().enumerate() {
+        for (index, item) in items.iter().enumerate() {
             let_others_run(&mut work, index).await;
-            let Some(hosted) = shard.partitions.readable(item.key, item.replica) else {
+            let Some(hosted) = self.partitions.readable(item.key, item.replica) else {
                 return;
             };
             let end = End::seen_by(item.isolation);

@@ -152,6 +152,12 @@ impl Messenger {
         })
     }
 
+    /// Whether this core is the [owner](Messenger::owner) of all these partitions.
+    pub fn owns_all(&self, mut keys: impl Iterator<Item = PartitionKey>) -> bool {
+        let own = self.core();
+        keys.all(|key| self.owner(key) == own)
+    }
+
     /// Groups the items of a request by the core that owns their partitions.
     pub(crate) async fn by_owner<T: AboutPartition>(&self, items: Vec<T>) -> ByOwner<T> {
         let mut by_owner = ByOwner::new();

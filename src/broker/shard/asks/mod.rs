@@ -45,6 +45,7 @@ use streambus_shards::Traffic;
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
 use super::remote_asks::{AboutMember, CutStep, WatchShares};
+pub use crate::waiters::{ChangedWatches, FetchEntry};
 pub use absorb::Absorb;
 pub use append::append;
 pub use append::{

@@ -41,7 +41,12 @@ impl Ask for Read {
     type Answer = Vec<ReadOutcome>;
 
     async fn run(self, shard: Rc<Shard>) -> Vec<ReadOutcome> {
-        shard.fetcher.read(self.items, self.bytes_max).await
+        let mut outcomes = Vec::new();
+        let read = shard
+            .fetcher
+            .read(&self.items, self.bytes_max, &mut outcomes);
+        read.await;
+        outcomes
     }
 }
 
@@ -167,7 +172,7 @@ struct VisibleRecords {
 
 /// Decides what a fetch may see of this core's partitions, and reads it.
 pub struct Fetcher {
-    partitions: Rc<Partitions>,
+    pub(super) partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
 }
 
@@ -180,13 +185,13 @@ impl Fetcher {
     }
 
     /// Reads partitions of this core in order, until about `bytes_max` bytes are found.
-    async fn read(&self, items: Vec<ReadItem>, bytes_max: usize) -> Vec<ReadOutcome> {
-        let mut outcomes = Vec::with_capacity(items.len());
+    async fn read(&self, items: &[ReadItem], bytes_max: usize, outcomes: &mut Vec<ReadOutcome>) {
+        outcomes.reserve(items.len());
         let mut bytes_left = bytes_max;
         let mut work = LongWork::default();
         let mut found_any = false;
         let mut response_is_full = false;
-        for (index, item) in items.into_iter().enumerate() {
+        for (index, item) in items.iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if index % READS_PER_STEP == READS_PER_STEP - 1 {
                 work.yield_now().await;
@@ -196,9 +201,16 @@ impl Fetcher {
             let item = ReadItem {
                 bytes_max: partition_bytes_max.min(bytes_left),
                 whole_first: item.whole_first && !found_any,
-                ..item
+                ..*item
             };
-            let mut outcome = self.read_partition(&item, response_is_full).await;
+            let (mut outcome, visible) = self.plan_read(&item);
+            let Some(visible) = visible else {
+                outcomes.push(outcome);
+                continue;
+            };
+            outcome = self
+                .read_visible(&item, outcome, visible, response_is_full)
+                .await;
             if outcome.end == ReadEnd::PartitionLimit && bytes_left < partition_bytes_max {
                 outcome.end = ReadEnd::AnswerLimit;
             }
@@ -208,7 +220,6 @@ impl Fetcher {
             bytes_left = bytes_left.saturating_sub(bytes);
             outcomes.push(outcome);
         }
-        outcomes
     }
 
     /// Reads about `bytes_max` bytes of this core's replica of a partition, committed or not.
@@ -287,11 +298,13 @@ impl Fetcher {
     ///
     /// With `response_is_full`, only batches in memory are returned. The few bytes that still fit
     /// are not worth a read from the disk.
-    async fn read_partition(&self, item: &ReadItem, response_is_full: bool) -> ReadOutcome {
-        let (mut outcome, visible) = self.plan_read(item);
-        let Some(VisibleRecords { reader, until }) = visible else {
-            return outcome;
-        };
+    async fn read_visible(
+        &self,
+        item: &ReadItem,
+        mut outcome: ReadOutcome,
+        VisibleRecords { reader, until }: VisibleRecords,
+        response_is_full: bool,
+    ) -> ReadOutcome {
         if item.bytes_max == 0 && !item.whole_first {
             outcome.end = ReadEnd::PartitionLimit;
             return outcome;
@@ -358,19 +371,28 @@ impl Fetcher {
     }
 }
 
-/// Reads partitions on any core, in order, until about `bytes_max` bytes are found.
+/// Reads partitions on any core, in order, until about `bytes_max` bytes are found. Replaces
+/// `outcomes` with the results.
 pub async fn read(
     fetcher: &Fetcher,
+    messenger: &Messenger,
+    items: &[ReadItem],
+    bytes_max: usize,
+    outcomes: &mut Vec<ReadOutcome>,
+) {
+    outcomes.clear();
+    if messenger.owns_all(items.iter().map(|item| item.key)) {
+        return fetcher.read(items, bytes_max, outcomes).await;
+    }
+    // Boxed, so that the future of every fetch does not grow by it.
+    *outcomes = Box::pin(read_on_owners(messenger, items.to_vec(), bytes_max)).await;
+}
+
+async fn read_on_owners(
     messenger: &Messenger,
     items: Vec<ReadItem>,
     bytes_max: usize,
 ) -> Vec<ReadOutcome> {
-    let all_here = items
-        .iter()
-        .all(|item| messenger.owner(item.key) == messenger.core());
-    if all_here {
-        return fetcher.read(items, bytes_max).await;
-    }
     let by_owner = messenger.by_owner(items).await;
     // The cores read at the same time, so each gets an equal share of the limit.
     let bytes_each = bytes_max / by_owner.len();
@@ -404,15 +426,15 @@ fn limit_answer(outcomes: &mut [ReadOutcome], bytes_max: usize) {
 }
 
 /// Joins slices that are adjacent in memory, so that the kernel has fewer to process.
-fn join_adjacent(slices: Vec<Buf>) -> Vec<Buf> {
-    let mut out: Vec<Buf> = Vec::with_capacity(slices.len());
-    for slice in slices {
-        match out.last_mut() {
-            Some(last) if last.joins(&slice) => *last = last.join(&slice),
-            _ => out.push(slice),
+fn join_adjacent(mut slices: Vec<Buf>) -> Vec<Buf> {
+    slices.dedup_by(|slice, last| {
+        let joins = last.joins(slice);
+        if joins {
+            *last = last.join(slice);
         }
-    }
-    out
+        joins
+    });
+    slices
 }
 
 #[cfg(test)]

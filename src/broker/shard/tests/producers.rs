@@ -92,9 +92,9 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
             isolation: Isolation::ReadCommitted,
             current_leader_epoch: -1,
         };
-        let read = asks::read(&shard.fetcher, &shard.messenger, vec![item], 20_000)
-            .await
-            .remove(0);
+        let mut read = Vec::new();
+        asks::read(&shard.fetcher, &shard.messenger, &[item], 20_000, &mut read).await;
+        let read = read.remove(0);
         assert_eq!(read.error, ErrorCode::None);
         if read.records.is_empty() {
             return found.into_iter().collect();

@@ -6,17 +6,20 @@
 
 use std::cell::RefCell;
 use std::future::pending;
+use std::iter::{from_fn, once};
 
 use streambus_broker_shard::asks::{AwaitItem, ReadFrom, ReadOutcome};
 use streambus_metadata::MetadataIndex;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
+use streambus_shards::Instant;
 use streambus_storage::PartitionKey;
 
-use super::{FetchOptions, Keys, PARKED_PARTITIONS_EACH};
+use super::{FetchOptions, PARKED_PARTITIONS_EACH};
 use crate::call::Call;
 use crate::conn::Conn;
+use crate::fetch_reads::FetchReads;
 use crate::fetch_sessions::{FetchSessions, Plan};
 use crate::quiet_partitions::QuietPartitions;
 use crate::read_position::ReadPosition;
@@ -44,6 +47,7 @@ impl FetchScope {
         conn: &Conn,
         sessions: &RefCell<FetchSessions>,
         index: MetadataIndex,
+        now: Instant,
     ) -> FetchScope {
         let has_session = plan.session_id != 0;
         let may_skip = has_session || (conn.is_librdkafka() && plan.wanted.len() <= NAMED_MAX);
@@ -55,7 +59,7 @@ impl FetchScope {
         let mut scope = FetchScope {
             plan,
             named: Vec::new(),
-            quiet: quiet.filter(|quiet| may_skip && quiet.is_trusted()),
+            quiet: quiet.filter(|quiet| may_skip && quiet.is_trusted(now)),
             index,
             may_skip,
         };
@@ -89,23 +93,30 @@ impl FetchScope {
         let Some(quiet) = &self.quiet else {
             return;
         };
-        match quiet.take_woken() {
-            _ if quiet.index() != self.index => self.widen(sessions),
-            woken if woken.is_empty() => {}
-            _ if self.plan.session_id == 0 => self.select_named(),
-            woken => sessions.borrow_mut().wake(&mut self.plan, &woken),
+        if !quiet.holds_for(index) {
+            return self.widen(sessions);
+        }
+        let Some(first) = quiet.take_woken() else {
+            return;
+        };
+        let woken = once(first).chain(from_fn(|| quiet.take_woken()));
+        if self.plan.session_id == 0 {
+            woken.for_each(drop);
+            self.select_named();
+        } else {
+            sessions.borrow_mut().wake(&mut self.plan, woken);
         }
     }
 
     fn select_named(&mut self) {
         if let Some(quiet) = &self.quiet {
-            self.plan.wanted = quiet.others(&self.named);
+            quiet.select_others(&self.named, &mut self.plan.wanted);
         }
     }
 
     /// Whether a partition's watch is for this position. `None` if it has none.
     fn is_watched_at(&self, one: &ReadPosition) -> Option<bool> {
-        Some(self.quiet.as_ref()?.position(&one.name())? == one.at())
+        Some(self.quiet.as_ref()?.position(one)? == one.at())
     }
 
     /// Waits until a quiet partition may have changed.
@@ -118,19 +129,17 @@ impl FetchScope {
 
     /// Lets the next fetch skip the partitions that this one has found at their end.
     pub(super) async fn finish(
-        mut self,
+        &mut self,
         call: &Call,
         options: &FetchOptions,
-        keys: &Keys,
-        outcomes: &[ReadOutcome],
-    ) -> Plan {
+        FetchReads { keys, outcomes, .. }: &FetchReads,
+    ) {
         // A client that never waits would end the watches with each empty response.
         let waits = !options.max_wait.is_zero() && options.bytes_min > 0;
         if !self.may_skip || !waits || (!self.is_narrow() && outcomes.len() < 2) {
-            return self.plan;
+            return;
         }
         let most = call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-        let mut watched = Vec::new();
         let mut steps = Steps::default();
         for ((one, key), outcome) in self.plan.wanted.iter().zip(keys).zip(outcomes) {
             steps.next().await;
@@ -140,28 +149,24 @@ impl FetchScope {
                 && ends == [one.fetch_offset; 2];
             match (key, is_quiet.then(|| self.is_watched_at(one))) {
                 (_, Some(Some(true))) => {}
-                (Ok(key), Some(None)) if call.watched_partitions() + watched.len() < most => {
+                (Ok(key), Some(None)) if call.watched_partitions() < most => {
                     let wait = next_record(*key, options.replica(call, *key), outcome);
-                    watched.push((one.name(), one.at(), wait));
+                    let no_quiet = || call.no_quiet_partitions(self.index);
+                    call.watch(self.quiet.get_or_insert_with(no_quiet), one, wait);
                 }
                 _ => continue,
             }
             call.sessions().borrow_mut().skip(&self.plan, one);
         }
-        if !watched.is_empty() {
-            let quiet = self
-                .quiet
-                .get_or_insert_with(|| QuietPartitions::new(self.index));
-            call.watch(quiet, watched).await;
+        let quiet = self.quiet.take();
+        if let Some(quiet) = &quiet {
+            call.watch_elsewhere(quiet).await;
         }
         if self.plan.session_id == 0 {
-            call.conn.quiet.replace(self.quiet);
+            call.conn.quiet.replace(quiet);
         } else {
-            call.sessions()
-                .borrow_mut()
-                .swap_quiet(&self.plan, self.quiet);
+            call.sessions().borrow_mut().swap_quiet(&self.plan, quiet);
         }
-        self.plan
     }
 }
 
