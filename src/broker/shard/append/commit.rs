@@ -5,7 +5,9 @@ use streambus_proto::ids::ProducerId;
 use streambus_rules::lease::Certainty;
 use streambus_shards::{Instant, now, timeout};
 
-use super::{AppendState, Appender, DuplicateLookup, Goal, reused_sequence_refusal};
+use super::refusals::reused_sequence_refusal;
+use super::state::DuplicateLookup;
+use super::{AppendState, Appender, Goal};
 use crate::CommitStages;
 use crate::asks::{AppendOutcome, AppendReceipt, AppendRefusal};
 use crate::waiters::End;
