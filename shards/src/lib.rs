@@ -9,6 +9,7 @@
 //! | [`sync`] | synchronisation between tasks of one core |
 //! | [`Buf`], [`BufMut`], [`stock_log_memory`] | buffers that are shared without copies |
 //! | [`File`], [`disk`] | files, through the core's own `io_uring` or its threads |
+//! | [`SurvivingMemory`] | memory that the next process finds after a crash |
 //! | [`Listener`], [`Stream`] | TCP and TLS |
 //! | [`off_core()`] | computations that would stall a core |
 //! | [`Mesh`], [`CoreId`] | requests and replies between cores |
@@ -28,7 +29,7 @@
 //! between threads), `uring` and `disk::real` (pointers given to the kernel), `real_task` (a pinned
 //! field), `net::real` (uninitialised receive space), `node`, `time`, `rng`, `dir_lock`,
 //! `activity`, `affinity`, `off_core`, `epoll::alarm`, `disk::threaded`, `disk::writers`, `seccomp`
-//! and `probe` (libc calls), and `scheduler::dump` (a waker).
+//! and `probe` (libc calls), `surviving` (a mapped file), and `scheduler::dump` (a waker).
 
 mod activity;
 mod affinity;
@@ -66,6 +67,7 @@ mod sim;
 mod sockets;
 mod spin;
 mod stop;
+mod surviving;
 pub mod sync;
 mod task;
 mod time;
@@ -100,6 +102,7 @@ pub use spin::{POLL, look_for_work};
 pub use stop::{
     ask_to_stop, catch_stop_signals, on_hangup, stop_requested, wait_for_stop_signal, watch_stop,
 };
+pub use surviving::{SurvivalError, SurvivingMemory};
 pub use task::{
     LastingTask, Queue, Task, spawn, spawn_begun, spawn_in, yield_if_needed, yield_now,
 };

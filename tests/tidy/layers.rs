@@ -120,7 +120,7 @@ const SHARDS: Layers = Layers {
         &["spin"],
         &["buffer", "epoll", "mesh"],
         &["dir_lock", "disk", "net", "stop"],
-        &["node"],
+        &["node", "surviving"],
         &["sim"],
         &["lib"],
     ],

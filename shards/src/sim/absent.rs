@@ -76,6 +76,38 @@ pub(crate) mod executor {
     }
 }
 
+pub(crate) mod surviving {
+    use std::io;
+    use std::path::Path;
+
+    use super::world::WorldState;
+
+    #[derive(Debug)]
+    pub(crate) enum SimMemory {}
+
+    impl SimMemory {
+        pub(crate) fn with<T>(&self, _: impl FnOnce(&mut [u8]) -> T) -> T {
+            match *self {}
+        }
+        pub(crate) fn is_linked(&self) -> bool {
+            match *self {}
+        }
+        pub(crate) fn remove(self) {
+            match self {}
+        }
+    }
+
+    pub(crate) fn create(world: &WorldState, _: u64, _: &Path, _: usize) -> io::Result<SimMemory> {
+        match *world {}
+    }
+    pub(crate) fn find(world: &WorldState, _: u64) -> Option<SimMemory> {
+        match *world {}
+    }
+    pub(crate) fn remove_orphans(world: &WorldState) {
+        match *world {}
+    }
+}
+
 pub(crate) mod timer {
     use std::pin::Pin;
     use std::task::{Context, Poll};

@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use super::executor::SimTask;
 use super::stream::RandomStream;
+use super::surviving::Tmpfs;
 use super::world::{Location, WorldState};
 use crate::mesh::mesh_seeds;
 use crate::node::CoreContext;
@@ -30,7 +31,7 @@ pub enum Kill {
     /// The process ends, as with `kill -9`. The kernel closes its connections and keeps its writes.
     Process,
     /// The power fails. Other hosts are not notified, and a random part of the unsynced writes is
-    /// lost.
+    /// lost. So is all surviving memory.
     Power,
 }
 
@@ -50,6 +51,7 @@ pub(crate) struct Host {
     pub(crate) panics: Vec<String>,
     /// Why the process ended itself, in its latest life.
     pub(crate) halted: Option<String>,
+    pub(crate) tmpfs: Tmpfs,
     pub(crate) death_wakers: Vec<Waker>,
     /// Whether the process was asked to stop, as with SIGTERM, and the task that waits for that.
     stop_asked: bool,
@@ -68,6 +70,7 @@ impl Host {
             panic_is_death: false,
             panics: Vec::new(),
             halted: None,
+            tmpfs: Tmpfs::default(),
             death_wakers: Vec::new(),
             stop_asked: false,
             stop_wakers: Vec::new(),

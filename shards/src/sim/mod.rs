@@ -16,6 +16,7 @@ mod host;
 mod mutations;
 pub(crate) mod network;
 mod stream;
+pub(crate) mod surviving;
 pub(crate) mod timer;
 pub(crate) mod world;
 
@@ -199,6 +200,21 @@ impl World {
     /// Controls the host's disk.
     pub fn disk(&self, host: HostId) -> DiskFaults {
         DiskFaults::new(Rc::clone(&self.0), host)
+    }
+
+    /// Deletes the host's [surviving memory](crate::SurvivingMemory), as another program may.
+    pub fn clear_tmpfs(&self, host: HostId) {
+        self.0.hosts.borrow()[host.index()].tmpfs.clear();
+    }
+
+    /// Sets whether the host refuses new surviving memory.
+    pub fn fill_tmpfs(&self, host: HostId, is_full: bool) {
+        self.0.hosts.borrow_mut()[host.index()].tmpfs.is_full = is_full;
+    }
+
+    /// The bytes of the host's surviving memory.
+    pub fn tmpfs_bytes(&self, host: HostId) -> usize {
+        self.0.hosts.borrow()[host.index()].tmpfs.used_bytes()
     }
 
     /// The host's address.

@@ -469,6 +469,9 @@ impl WorldState {
                 return;
             }
             host.alive = false;
+            if how == Kill::Power {
+                host.tmpfs.clear();
+            }
             host.life
         };
         self.note(format!("host {} killed: {how:?}", id.0));
