@@ -11,6 +11,7 @@
 //! large files piece by piece.
 
 mod adopt;
+mod buffering;
 mod catalog;
 mod clean;
 mod collect;
@@ -378,6 +379,7 @@ impl Lane {
             return Err(self.stopped_error());
         }
         self.state.borrow_mut().status = Status::Stopped("closed".to_owned());
+        self.retire_crash_buffer();
         Box::pin(self.close_wal()).await
     }
 

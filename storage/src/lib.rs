@@ -18,6 +18,7 @@
 //! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/delete.rs`, `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
 //! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/load.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
+//! | batches that are acknowledged before their commit | `lane/buffering.rs`, `wal/crash_buffer.rs` |
 //! | the commands for a lane that no broker uses | [`offline`] |
 //! | the log for the metadata of the cluster | [`journal`] |
 //!
@@ -64,6 +65,20 @@
 //! start from the lane's nonce. A commit is written once, and stays unchanged until its file is
 //! reused with a new epoch. At most one commit is being written. A clean stop ends the log with a
 //! commit without records.
+//!
+//! # Crash buffer, version 1: in memory that survives the process
+//!
+//! ```text
+//! header   0 magic "SBCB" u32, version u32   8 the lane's nonce u64
+//!         16 run of the last durable commit u32, id of the next commit mod 2^32 u32
+//!         24 run that writes the next commit u64
+//!         32 commit id from which a replay has begun u64 (0: none; -1: all is in the WAL)
+//!         40 bytes of the entries u32, position of the first in the ring u32   48 zeros to 64
+//! ring     entries without padding, which continue at the ring's start; zeros elsewhere
+//! entry    0 commit id u64   8 topic id 16 bytes  24 partition i32  28 leader epoch i32
+//!         32 log end before the batch i64  40 base offset i64  48 batch bytes u32
+//!         52 crc u32 (of these fields)  56 the batch, which must match its own CRC-32C
+//! ```
 //!
 //! # Table, version 3: `table-<id>.tbl`
 //!

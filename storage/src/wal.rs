@@ -3,11 +3,12 @@
 //! `record` has the format. `buffer` collects appends into commits in memory. `replay` decides
 //! which commits are valid after a restart. `files` creates and reuses the files, and `ring`
 //! decides when, by the `load`. `placement` says whether a file is worth keeping.
-//! `lane::commit` writes the commits.
+//! `lane::commit` writes the commits. `crash_buffer` has the batches that are acknowledged earlier.
 
 use std::collections::BTreeMap;
 
 pub(crate) mod buffer;
+pub(crate) mod crash_buffer;
 pub(crate) mod files;
 pub(crate) mod load;
 pub(crate) mod placement;

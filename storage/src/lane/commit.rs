@@ -7,7 +7,7 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_shards::disk::{ActivityUnderWay, DiskActivity};
 use streambus_shards::{
-    Buf, DiskError, File, Instant, log_memory_is_short, now, wall_ms, yield_if_needed,
+    Buf, DiskError, File, Instant, log_memory_is_short, now, wall_ms, yield_if_needed, yield_now,
 };
 
 use super::Lane;
@@ -39,6 +39,10 @@ pub(super) async fn write_commits(lane: Rc<Lane>, _owner: Rc<dyn LaneObserver>) 
                 return;
             }
             lane.wal_wake.notified().await;
+            if lane.has_buffered_batches() {
+                // Their responses leave first, because the submission of a write takes a while.
+                yield_now().await;
+            }
             continue;
         };
         if let Err(error) = lane.write_commit(commit).await {
@@ -206,7 +210,7 @@ impl Lane {
     }
 }
 
-async fn write_and_sync(
+pub(super) async fn write_and_sync(
     file: &File,
     position: u64,
     pieces: &[Buf],

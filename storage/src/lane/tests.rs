@@ -19,6 +19,7 @@ use crate::samples::{batch, produced};
 
 mod adopting;
 mod ages;
+mod buffering;
 mod caching;
 mod cleaning;
 mod costs;

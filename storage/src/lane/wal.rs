@@ -10,11 +10,13 @@ use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::BatchView;
 use streambus_shards::{Buf, File};
 
+use super::buffering::Buffering;
 use super::cut::CutUnderWay;
 use crate::config::LaneConfig;
 use crate::wal::WalPlace;
 use crate::wal::buffer::FramedBatch;
 use crate::wal::buffer::{BufferRoom, SealedCommit, WalBuffer};
+use crate::wal::crash_buffer::DurableEnd;
 use crate::wal::record::{FIRST_COMMIT_POSITION, Nonce, RecordKind};
 use crate::wal::ring::{RingFile, WalRing};
 
@@ -56,6 +58,10 @@ pub(super) struct Wal {
     floor: WalPlace,
     /// Whether the last durable commit has no records, because a clean stop wrote it.
     is_closed: bool,
+    /// See [`DurableEnd::last_run`].
+    last_run: Option<u32>,
+    /// The crash buffer, while the owner needs one.
+    pub(super) buffering: Option<Box<Buffering>>,
     /// The files. Those before the floor are no longer needed.
     pub(super) ring: WalRing,
     /// Whether the last flush kept its file as a table.
@@ -80,6 +86,8 @@ impl Wal {
             queue: VecDeque::new(),
             floor,
             is_closed: false,
+            last_run: None,
+            buffering: None,
             ring: WalRing::default(),
             adopts: false,
             files_max: config.wal_files_max,
@@ -105,9 +113,10 @@ impl Wal {
         }
     }
 
-    /// Called for each commit that a start reads.
-    pub(super) fn note_replayed(&mut self, has_records: bool) {
-        self.is_closed = !has_records;
+    /// Called for each commit that a start reads, with its run if it has records.
+    pub(super) fn note_replayed(&mut self, run: Option<u32>) {
+        self.is_closed = run.is_none();
+        self.last_run = run.or(self.last_run);
     }
 
     /// The place for the commit that closes the log. `None` if the next start replays no commit
@@ -143,6 +152,19 @@ impl Wal {
     /// Everything before this place is on the disk.
     pub(super) fn durable(&self) -> WalPlace {
         self.durable
+    }
+
+    /// The same place, as a crash buffer notes it.
+    pub(super) fn durable_end(&self) -> DurableEnd {
+        DurableEnd {
+            commit_id: self.durable.commit_id,
+            last_run: self.last_run,
+        }
+    }
+
+    /// The run of the commits from now on.
+    pub(super) fn run(&self) -> u32 {
+        self.buffer.run()
     }
 
     /// Everything before this place is in tables.
@@ -226,6 +248,9 @@ impl Wal {
     ) -> u64 {
         let sequence = self.buffer.next_sequence();
         self.buffer.append_payload(kind, key, payload);
+        if let Some(buffering) = &mut self.buffering {
+            buffering.note_control(sequence);
+        }
         sequence
     }
 
@@ -270,6 +295,11 @@ impl Wal {
         );
         self.durable = next;
         self.is_closed = false;
+        self.last_run = Some(self.run());
+        let end = self.durable_end();
+        if let Some(buffering) = &mut self.buffering {
+            buffering.committed(end);
+        }
     }
 
     /// Called when everything before `floor` is in tables, and a manifest says so.

@@ -141,6 +141,11 @@ impl WalBuffer {
         self.nonce
     }
 
+    /// See [`CommitHeader::run`].
+    pub(crate) fn run(&self) -> u32 {
+        self.run
+    }
+
     /// The size of a WAL file.
     pub(crate) fn file_bytes(&self) -> u64 {
         self.bounds.file_bytes

@@ -32,11 +32,12 @@ impl LaneOpener {
                 ReplayStep::Nothing => {}
                 ReplayStep::Commit { records, .. } if records.is_empty() => {
                     // The time of a stop says nothing about the age of records.
-                    self.state.wal.note_replayed(false);
+                    self.state.wal.note_replayed(None);
                     last = Some(LastCommit { need, bytes });
                 }
                 ReplayStep::Commit { records, sealed_ms } => {
-                    self.state.wal.note_replayed(true);
+                    let run = records.first().map(|record| record.header.run);
+                    self.state.wal.note_replayed(run);
                     self.note_time(sealed_ms);
                     self.recovery.replayed_commits += 1;
                     let rules = self.state.bulk_rules();
