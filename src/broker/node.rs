@@ -26,6 +26,7 @@ use streambus_telemetry::{Doorbell, Health, Registry};
 use streambus_tiers::ObjectStore;
 
 mod admission;
+mod cached_writes;
 mod control_link;
 mod control_thread;
 mod core;

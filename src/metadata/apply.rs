@@ -264,6 +264,7 @@ pub(crate) fn create_topic(
         ));
     }
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
+    replication::check_caching(image, &configs)?;
     conditions::check(name, &configs)?;
     majority::check_topic(&configs, replicas)?;
     let created = Change::TopicCreated {
@@ -593,6 +594,7 @@ fn alter_topic_config(
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
     super::restore_holds::carry_over_hold(&topic.configs, alteration, &mut configs);
+    replication::check_caching(image, &configs)?;
     conditions::check(name, &configs)?;
     let replicas = if image.asks_for_majority(topic) {
         // A cancelled reassignment may have left too few replicas for majority commits. That must

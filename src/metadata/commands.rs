@@ -25,6 +25,7 @@ use crate::tables::mirror_links;
 use crate::tables::mirror_rewinds;
 use crate::tables::mirror_steps;
 use crate::tables::mirror_topics;
+use crate::tables::missing_buffers;
 use crate::tables::node_disks;
 use crate::tables::node_links;
 use crate::tables::registry_topics;
@@ -65,6 +66,7 @@ crate::command::commands! {
     94 => former_replicas::ReportFormerReplicas since 6;
     95 => former_replicas::TrimFormerReplicas since 6;
     96 => members::AbandonNode since 6;
+    97 => missing_buffers::ReportBuffer since 6;
     100 => node_disks::ReportDisks since 4;
     101 => move_to_disk::MoveToDisk since 4;
     102 => damaged_replicas::ReportDamage since 4;

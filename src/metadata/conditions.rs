@@ -21,12 +21,16 @@ pub(super) fn check(name: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     if !mode(configs).is_on() {
         return Ok(());
     }
-    let is_on = |name: &&str| configs.get(*name).is_some_and(|it| caching::is_on(it));
+    let cached = caching::mode(configs).map(|mode| (WRITE_CACHING, mode.value()));
+    let unclean = configs
+        .get(UNCLEAN_ELECTION)
+        .filter(|it| caching::is_on(it));
+    let unclean = unclean.map(|_| (UNCLEAN_ELECTION, "true"));
     let why = if InternalTopic::named(name).is_some() || is_query_state(name) {
         "is refused for an internal topic, whose writers name no offsets".to_owned()
-    } else if let Some(other) = [WRITE_CACHING, UNCLEAN_ELECTION].into_iter().find(is_on) {
+    } else if let Some((other, value)) = cached.or(unclean) {
         format!(
-            "can't be combined with {other}=true, which may give an offset to a second record; choose one of them"
+            "can't be combined with {other}={value}, which may give an offset to a second record; choose one of them"
         )
     } else {
         return Ok(());

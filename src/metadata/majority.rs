@@ -103,8 +103,9 @@ pub(crate) fn check_topic(configs: &ConfigMap, replicas: usize) -> Result<(), Re
     let Some(is_asked) = asks_for_majority(configs, COMMIT_QUORUM) else {
         return Ok(());
     };
-    let why = if is_asked && caching::is_asked(configs) {
-        format!("can't be combined with {WRITE_CACHING}=true; choose one of them")
+    let why = if is_asked && let Some(mode) = caching::mode(configs) {
+        let value = mode.value();
+        format!("can't be combined with {WRITE_CACHING}={value}; choose one of them")
     } else if is_asked && replicas < REPLICAS_MIN {
         format!(
             "needs {REPLICAS_MIN} replicas on different nodes, not {replicas}; add replicas, or use {COMMIT_QUORUM}=all"

@@ -1,10 +1,11 @@
 //! The default replication factor and the default `min.insync.replicas` of a topic.
 
 use streambus_planted as planted;
-use streambus_settings::caching;
+use streambus_settings::caching::{self, CachingMode};
 use streambus_settings::layers::ConfigMap;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, TopicSettings, TopicsConfig};
 
+use super::command::Refusal;
 use super::eligible;
 use super::image::{ConfigScope, Image, Topic};
 use super::versions::SIXTH_VERSION;
@@ -16,21 +17,20 @@ const SAFE_REPLICAS: usize = 3;
 const SAFE_IN_SYNC: u32 = 2;
 
 impl Image {
-    /// Whether the replicas of a partition may acknowledge batches before they are synced
+    /// How the replicas of a partition may acknowledge batches before they are synced
     /// (`write.caching`). Only a `min.insync.replicas` in the metadata counts, because only that
     /// value keeps a second replica eligible.
-    pub fn may_cache(&self, topic: &Topic, index: i32) -> bool {
-        if !caching::is_asked(&topic.configs) {
-            return false;
-        }
+    pub fn may_cache(&self, topic: &Topic, index: i32) -> Option<CachingMode> {
+        let mode = caching::mode(&topic.configs)?;
         if planted::on("cache-on-one-replica") {
-            return true;
+            return Some(mode);
         }
         if topic.partition(index).is_some_and(|it| it.slack.is_some()) {
-            return false;
+            return None;
         }
         let replicas = self.settled_replicas(topic.id, index);
-        caching::obstacle(&topic.name, replicas, eligible::in_sync_min_of(self, topic)).is_none()
+        let obstacle = mode.obstacle(&topic.name, replicas, eligible::in_sync_min_of(self, topic));
+        obstacle.is_none().then_some(mode)
     }
 
     /// The replication factor of a new topic if `default.replication.factor` is not set. Fenced
@@ -38,6 +38,14 @@ impl Image {
     pub fn usual_replication_factor(&self) -> usize {
         self.nodes().len().clamp(1, SAFE_REPLICAS)
     }
+}
+
+/// Checks a topic that sets `write.caching`.
+pub(super) fn check_caching(image: &Image, configs: &ConfigMap) -> Result<(), Refusal> {
+    if caching::mode(configs) == Some(CachingMode::Local) {
+        image.require_version(SIXTH_VERSION)?;
+    }
+    Ok(())
 }
 
 /// The node's own `min.insync.replicas`, if it is above the cluster's. A topic with `write.caching`

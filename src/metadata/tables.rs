@@ -24,6 +24,7 @@ pub mod mirror_links;
 pub mod mirror_rewinds;
 pub mod mirror_steps;
 pub mod mirror_topics;
+pub mod missing_buffers;
 pub mod node_disks;
 pub mod node_links;
 pub mod registry_topics;
@@ -66,6 +67,7 @@ crate::table::tables! {
     190 => awaited_logs::AwaitedLogs since 3 as Nodes;
     191 => log_polls::LogPoll since 4 as Nodes;
     192 => former_replicas::FormerReplica since 6 as Nodes;
+    193 => missing_buffers::MissingBuffer since 6 as Nodes;
     200 => node_disks::NodeDisks since 4 as Nodes;
     201 => damaged_replicas::DamagedReplica since 4 as Nodes;
     210 => node_links::NodeLinks since 4 as Nodes;

@@ -12,56 +12,113 @@ use crate::{Effect, Preset, Scope, Setting};
 
 /// The name of the setting.
 pub const WRITE_CACHING: &str = "write.caching";
+/// A read-only setting of a topic: how many of its replicas sync, because their lanes have no crash
+/// buffer. Only a request that names it gets it, and only if there are such replicas.
+pub const UNBUFFERED_REPLICAS: &str = "streambus.unbuffered.replicas";
+/// The same for the reason of the first such replica.
+pub const UNBUFFERED_REASON: &str = "streambus.unbuffered.reason";
+
+const LOCAL: &str = "local";
 
 pub(crate) const SETTINGS: &[Setting] = &[Setting {
     file: None,
-    kind: Kind::Boolean,
-    bound: Bound::Any,
+    kind: Kind::String,
+    bound: Bound::BooleanOr(LOCAL),
     preset: Preset::Text("false"),
     scope: Scope::Topic(WRITE_CACHING, &[]),
     effect: Effect::Tested("one_power_failure_loses_no_cached_record"),
-    description: "Whether acks=all is answered once all in-sync replicas have a batch in memory. If they all fail at once, the last records may be lost.",
+    description: "Whether records are acknowledged before their sync. With true, once all in-sync replicas have them in memory; if these all crash at once, the last records may be lost. With local, once they would survive a crash of the process, also with one replica; a power failure of all replicas may lose the last records. That needs cluster version 6.",
 }];
 
-/// Whether a value turns the setting on.
+/// What makes a record safe enough before its sync.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum CachingMode {
+    /// `true`: the memory of at least two replicas.
+    Replicas,
+    /// `local`: each replica's crash buffer, which survives its process.
+    Local,
+}
+
+impl CachingMode {
+    /// The mode for a value of the setting. `None` if the topic syncs.
+    pub fn of(value: &str) -> Option<CachingMode> {
+        if value.trim().eq_ignore_ascii_case(LOCAL) {
+            return Some(CachingMode::Local);
+        }
+        is_on(value).then_some(CachingMode::Replicas)
+    }
+
+    /// The value of the setting.
+    pub fn value(self) -> &'static str {
+        match self {
+            CachingMode::Replicas => "true",
+            CachingMode::Local => LOCAL,
+        }
+    }
+
+    /// Why a topic syncs before it acknowledges, although it asks for this mode.
+    pub fn obstacle(
+        self,
+        topic: &str,
+        replicas: usize,
+        in_sync_min: usize,
+    ) -> Option<&'static str> {
+        let name = tenant::split(topic).map_or(topic, |(_, own)| own);
+        if InternalTopic::ALL.iter().any(|one| one.name() == name) {
+            Some("the topic is internal")
+        } else if self == CachingMode::Local {
+            None
+        } else if replicas < 2 {
+            Some("the topic has one replica")
+        } else if in_sync_min < 2 {
+            Some("min.insync.replicas is below 2")
+        } else {
+            None
+        }
+    }
+}
+
+/// Whether a value turns a boolean setting on.
 pub fn is_on(value: &str) -> bool {
     value.trim().eq_ignore_ascii_case("true")
 }
 
-/// Whether a topic with these settings of its own asks for caching.
-pub fn is_asked(own: &ConfigMap) -> bool {
-    own.get(WRITE_CACHING).is_some_and(|value| is_on(value))
-}
-
-/// Why a topic syncs before it acknowledges, although it asks for caching.
-pub fn obstacle(topic: &str, replicas: usize, in_sync_min: usize) -> Option<&'static str> {
-    let name = tenant::split(topic).map_or(topic, |(_, own)| own);
-    if InternalTopic::ALL.iter().any(|one| one.name() == name) {
-        Some("the topic is internal")
-    } else if replicas < 2 {
-        Some("the topic has one replica")
-    } else if in_sync_min < 2 {
-        Some("min.insync.replicas is below 2")
-    } else {
-        None
-    }
+/// The mode that a topic with these settings of its own asks for.
+pub fn mode(own: &ConfigMap) -> Option<CachingMode> {
+    CachingMode::of(own.get(WRITE_CACHING)?)
 }
 
 #[cfg(test)]
 mod tests {
+    use super::CachingMode::{Local, Replicas};
     use super::*;
 
     #[test]
-    fn only_topics_of_users_that_need_two_replicas_cache() {
-        assert_eq!(obstacle("ticks", 2, 2), None);
-        for (topic, replicas, least) in [
-            ("ticks", 1, 2),
-            ("ticks", 3, 1),
-            ("__consumer_offsets", 3, 2),
-            ("__transaction_state", 3, 2),
-            ("_schemas", 3, 2),
+    fn only_topics_of_users_cache_and_only_local_needs_no_second_replica() {
+        // Each row: the topic, its replicas and `min.insync.replicas`, and the modes that work.
+        for (topic, replicas, least, expected) in [
+            ("ticks", 2, 2, [true, true]),
+            ("ticks", 1, 2, [false, true]),
+            ("ticks", 3, 1, [false, true]),
+            ("__consumer_offsets", 3, 2, [false, false]),
+            ("__transaction_state", 3, 2, [false, false]),
+            ("_schemas", 3, 2, [false, false]),
         ] {
-            assert!(obstacle(topic, replicas, least).is_some(), "{topic}");
+            let works = |mode: CachingMode| mode.obstacle(topic, replicas, least).is_none();
+            assert_eq!([Replicas, Local].map(works), expected, "{topic}");
         }
+    }
+
+    #[test]
+    fn caching_takes_its_values_in_any_case() {
+        for (value, expected) in [
+            ("True", Some(Replicas)),
+            ("LOCAL", Some(Local)),
+            ("FALSE", None),
+        ] {
+            assert!(SETTINGS[0].accepts(value), "{value}");
+            assert_eq!(CachingMode::of(value), expected);
+        }
+        assert!(!SETTINGS[0].accepts("locally"));
     }
 }

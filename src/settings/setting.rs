@@ -181,7 +181,7 @@ impl Setting {
     /// The allowed values, as a noun phrase for an error.
     pub fn wanted(&self) -> String {
         let noun = match (self.kind, self.bound) {
-            (_, Bound::OneOf(_)) => "",
+            (_, Bound::OneOf(_) | Bound::BooleanOr(_)) => "",
             (Kind::Boolean, _) => "true or false",
             (Kind::Int | Kind::Short | Kind::Long, _) => "a whole number",
             (Kind::Double, _) => "a number",

@@ -1,8 +1,9 @@
 //! Settings of the lanes' storage.
 
 use crate::field::choice;
+use crate::node::PATH_BYTES_MAX;
 use crate::section::section;
-use crate::value::Bound::{Any, Between, OneOf};
+use crate::value::Bound::{Any, Between, BetweenOr, OneOf, TextBytes};
 use crate::{Effect::Tested, Scope::File};
 
 const MIB: u64 = 1 << 20;
@@ -80,6 +81,15 @@ section! {
         /// How a commit is made durable: "dsync" (one write) or "fdatasync" (a write and a sync).
         sync: CommitSync = CommitSync::Dsync, OneOf(CommitSync::NAMES), File,
             Tested("what_was_promised_survives_power_failures_and_kills");
+        /// The memory in which records of topics with `write.caching=local` survive a crash until
+        /// their sync; 0 makes them sync. Only a lane with such a topic has this buffer, and takes
+        /// it from `memtables_kept_bytes`.
+        crash_buffer_bytes: usize = 4 << 20, BetweenOr(64 << 10, 256 << 20, 0), File,
+            Tested("a_full_buffer_refuses_batches_until_a_commit");
+        /// The folder for crash buffers, on a tmpfs that outlasts the process. When unset,
+        /// `/dev/shm`, unless that ends with the node's container.
+        crash_buffer_dir: Option<String> = None, TextBytes(PATH_BYTES_MAX), File,
+            Tested("a_node_without_a_crash_buffer_syncs_and_says_so");
         /// The most bytes per second that the background verification of tables reads; 0 turns it
         /// off.
         scrub_bytes_per_second: u64 = 8 * MIB, Between(0, 16 * GIB), File,
@@ -141,8 +151,7 @@ impl StorageConfig {
         }
         let share = memory_bytes / UNFLUSHED_SHARE / u64::from(lanes.max(1));
         for _ in 0..HALVINGS_MAX {
-            let kept = self.memtables_kept_bytes.unwrap_or(0);
-            let needed = self.lane_memory_bytes().saturating_sub(kept);
+            let needed = self.lane_memory_bytes().saturating_sub(self.kept_bytes());
             // A share of 0 means that the system does not say how much memory there is.
             if share == 0 || needed as u64 <= share {
                 return;
@@ -160,11 +169,16 @@ impl StorageConfig {
     /// that are kept, the one being removed, and the cache.
     pub fn lane_memory_bytes(&self) -> usize {
         let unflushed = self.memtables_frozen_max.saturating_add(2);
-        let kept = self.memtables_kept_bytes.unwrap_or(0);
         self.memtable_bytes
             .saturating_mul(unflushed.saturating_add(1))
-            .saturating_add(kept)
+            .saturating_add(self.kept_bytes())
             .saturating_add(self.cache_bytes)
+    }
+
+    /// The memory that flushed memtables share with the crash buffer.
+    fn kept_bytes(&self) -> usize {
+        let kept = self.memtables_kept_bytes.unwrap_or(0);
+        kept.max(self.crash_buffer_bytes)
     }
 }
 
@@ -192,6 +206,20 @@ mod tests {
             let found = (storage.memtable_bytes >> 20, storage.cache_bytes >> 20);
             assert_eq!(found, expected, "{lanes} lanes in {memory} GiB");
         }
+    }
+
+    #[test]
+    fn a_crash_buffer_adds_only_what_kept_memtables_cannot_lend() {
+        let lane_mib = |kept: usize, buffer: usize| {
+            let storage = StorageConfig {
+                memtables_kept_bytes: Some(kept << 20),
+                crash_buffer_bytes: buffer << 20,
+                ..StorageConfig::default()
+            };
+            storage.lane_memory_bytes() >> 20
+        };
+        assert_eq!(lane_mib(32, 4), lane_mib(32, 0));
+        assert_eq!(lane_mib(1, 4), lane_mib(1, 0) + 3);
     }
 
     #[test]

@@ -70,6 +70,8 @@ pub enum Bound {
     Real(f64, f64),
     /// One of these texts. For a list, each item must be one of them.
     OneOf(&'static [&'static str]),
+    /// `true`, `false` or this word, in any case.
+    BooleanOr(&'static str),
     /// A list of `partition:broker`, or `*`.
     ThrottledReplicas,
     /// A text of 1 to this many bytes, without control characters.
@@ -89,6 +91,7 @@ impl Bound {
                 format!("a list, with commas, of {}", names.join(" "))
             }
             Bound::OneOf(names) => format!("one of {}", names.join(" ")),
+            Bound::BooleanOr(word) => format!("one of true false {word}"),
             Bound::TextBytes(most) => {
                 format!("of 1 to {most} bytes without control characters")
             }
@@ -152,6 +155,9 @@ fn text(bound: Bound, value: &str) -> Result<(), String> {
     match bound {
         Bound::OneOf(names) if !names.contains(&value) => {
             Err(format!("String must be one of: {}", names.join(", ")))
+        }
+        Bound::BooleanOr(word) if !["true", "false", word].contains(&&*value.to_lowercase()) => {
+            Err(format!("String must be one of: true, false, {word}"))
         }
         Bound::TextBytes(most)
             if !(1..=most).contains(&value.len()) || value.chars().any(char::is_control) =>

@@ -1,11 +1,18 @@
-//! A real file system loses what was not synced, while log files become tables.
+//! A real file system loses what was not synced, while log files become tables, and while a topic
+//! acknowledges from its crash buffer.
 
+use std::fs;
+use std::path::Path;
+use std::process::Command;
 use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 
 use streambus_client::blocking::{Acks, Client};
+use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_harness::process::eventually;
+use tempfile::TempDir;
 
+use crate::PROGRAM;
 use crate::full_disk::{batch, connect, read_all};
 use crate::process::Broker;
 use crate::volume::{Volume, or_skip};
@@ -56,7 +63,7 @@ fn adopted_files_survive_power_failures_of_ext4_and_xfs() {
             broker = Broker::start(&volume.path(), &SETTINGS);
             let mut client = connect(&broker);
             let end = client
-                .end_offset(&to, streambus_client::consumer::Isolation::ReadUncommitted)
+                .end_offset(&to, Isolation::ReadUncommitted)
                 .unwrap()
                 .0
                 .unsigned_abs();
@@ -71,4 +78,150 @@ fn adopted_files_survive_power_failures_of_ext4_and_xfs() {
         });
         assert!(adopted.count() >= 3);
     }
+}
+
+/// A folder for the crash buffers of one test.
+fn tmpfs() -> TempDir {
+    tempfile::tempdir_in("/dev/shm").unwrap()
+}
+
+fn start_with_buffers_in(tmpfs: &Path, data: &Path) -> Broker {
+    let folder = (
+        "STREAMBUS_STORAGE__CRASH_BUFFER_DIR",
+        tmpfs.to_str().unwrap(),
+    );
+    Broker::start(data, &[SETTINGS[0], folder])
+}
+
+fn buffers_in(tmpfs: &Path) -> usize {
+    fs::read_dir(tmpfs).unwrap().count()
+}
+
+/// Runs a command that must succeed, and returns its output.
+fn say(broker: &Broker, line: &str) -> String {
+    let mut command = Command::new(PROGRAM);
+    command.args(line.split(' '));
+    let output = command
+        .args(["-b", &broker.core.to_string()])
+        .output()
+        .unwrap();
+    assert!(output.status.success(), "{line}: {output:?}");
+    String::from_utf8(output.stdout).unwrap()
+}
+
+/// Creates the topic `ticks`, and returns its partition.
+fn create_local_topic(broker: &Broker) -> TopicPartition {
+    say(broker, "topic create ticks -p 1 --set write.caching=local");
+    TopicPartition::new("ticks", 0)
+}
+
+/// Waits until the node has the marks of the topic and of its buffer.
+fn await_marks(data: &Path) {
+    eventually("the topic caches", || {
+        fs::read_dir(data.join("caching")).is_ok_and(|marks| marks.count() == 2)
+    });
+}
+
+/// The end of the partition, and its leader epoch.
+fn end_and_leader_epoch(client: &mut Client, to: &TopicPartition) -> (u64, i32) {
+    client.wait_for_topic(&to.topic).unwrap();
+    let end = client.end_offset(to, Isolation::ReadUncommitted).unwrap();
+    let topic = client.router().topic(&to.topic).unwrap();
+    (end.0.unsigned_abs(), topic.partitions[&0].leader_epoch.0)
+}
+
+#[test]
+fn a_crash_buffer_has_what_the_disk_lacks_and_its_loss_begins_a_leader_epoch() {
+    let volume = Volume::ext4(1 << 30).and_then(|made| made.lose_power(|| ()).map(|()| made));
+    let Some(volume) = or_skip("a_crash_buffer_has_what_the_disk_lacks", volume) else {
+        return;
+    };
+    let data = volume.path();
+    let tmpfs = tmpfs();
+    let mut broker = start_with_buffers_in(tmpfs.path(), &data);
+    let to = create_local_topic(&broker);
+    let acknowledged = AtomicU64::new(0);
+    // The disk drops each commit from its failure on. That leaves a batch only in the buffer.
+    for loses_the_buffer in [false, false, false, true] {
+        await_marks(&data);
+        let mut client = connect(&broker);
+        client.wait_for_topic("ticks").unwrap();
+        let goal = acknowledged.load(SeqCst) + 10;
+        std::thread::scope(|scope| {
+            scope.spawn(|| produce_until_the_end(client, &to, &acknowledged));
+            eventually("batches are taken", || acknowledged.load(SeqCst) >= goal);
+            volume.lose_power(|| drop(broker)).unwrap();
+        });
+        if loses_the_buffer {
+            for file in fs::read_dir(tmpfs.path()).unwrap() {
+                fs::remove_file(file.unwrap().path()).unwrap();
+            }
+        }
+        broker = start_with_buffers_in(tmpfs.path(), &data);
+        let mut client = connect(&broker);
+        let (end, leader_epoch) = end_and_leader_epoch(&mut client, &to);
+        assert_eq!(leader_epoch, i32::from(loses_the_buffer));
+        assert!(end >= acknowledged.swap(end, SeqCst) || loses_the_buffer);
+        read_all(&mut client, &to, end);
+    }
+    broker.stop();
+    assert_eq!(buffers_in(tmpfs.path()), 0);
+}
+
+#[test]
+fn a_crash_buffer_survives_kills_and_goes_with_its_data_directory() {
+    let data = tempfile::tempdir().unwrap();
+    let tmpfs = tmpfs();
+    let mut broker = start_with_buffers_in(tmpfs.path(), data.path());
+    assert_eq!(buffers_in(tmpfs.path()), 0);
+    let to = create_local_topic(&broker);
+    let acknowledged = AtomicU64::new(0);
+    for _ in 0..3 {
+        await_marks(data.path());
+        assert_eq!(buffers_in(tmpfs.path()), 1);
+        let mut client = connect(&broker);
+        client.wait_for_topic("ticks").unwrap();
+        let goal = acknowledged.load(SeqCst) + 10;
+        std::thread::scope(|scope| {
+            scope.spawn(|| produce_until_the_end(client, &to, &acknowledged));
+            eventually("batches are taken", || acknowledged.load(SeqCst) >= goal);
+            broker.kill();
+        });
+        broker = start_with_buffers_in(tmpfs.path(), data.path());
+        let mut client = connect(&broker);
+        let (end, leader_epoch) = end_and_leader_epoch(&mut client, &to);
+        assert!(leader_epoch == 0 && end >= acknowledged.swap(end, SeqCst));
+        read_all(&mut client, &to, end);
+    }
+    await_marks(data.path());
+    broker.kill();
+    // Another node leaves the buffer alone while its data directory exists.
+    let other = tempfile::tempdir().unwrap();
+    start_with_buffers_in(tmpfs.path(), other.path()).stop();
+    assert_eq!(buffers_in(tmpfs.path()), 1);
+    drop(data);
+    start_with_buffers_in(tmpfs.path(), other.path()).stop();
+    assert_eq!(buffers_in(tmpfs.path()), 0);
+}
+
+#[test]
+fn a_node_without_a_crash_buffer_syncs_and_says_so() {
+    let data = tempfile::tempdir().unwrap();
+    let tmpfs = tmpfs();
+    let folder = tmpfs.path().join("later");
+    let broker = start_with_buffers_in(&folder, data.path());
+    let to = create_local_topic(&broker);
+    let described = || say(&broker, "topic describe ticks");
+    eventually("the node says it", || {
+        described().contains("on 1 of 1 replicas")
+    });
+    assert!(described().contains("storage.crash_buffer_dir"));
+    let mut client = connect(&broker);
+    client.produce_batch(&to, &batch(0), Acks::All).unwrap();
+    fs::create_dir(&folder).unwrap();
+    eventually("the node has a buffer", || {
+        !described().contains("no effect")
+    });
+    say(&broker, "topic alter ticks --set write.caching=false");
+    eventually("the buffer is freed", || buffers_in(&folder) == 0);
 }

@@ -79,7 +79,7 @@ const CAUSED: [(&str, &[&str]); 12] = [
         "replicas that leave, and deletions of their records",
         &["ReportFormerReplicas", "TrimFormerReplicas"],
     ),
-    ("caching", &["LoseCache", "ReportLogs"]),
+    ("caching", &["LoseCache", "ReportLogs", "ReportBuffer"]),
     ("majorities and broken links", &["SetSlack", "ReportLinks"]),
     ("tiers", &["ChangeTierHeads", "ForgetTierFolder"]),
 ];

@@ -5,7 +5,7 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, compacts, decays, has_calm_detours, has_commits, has_crowd,
+    FIRST_CLUSTER_SEED, caches_locally, compacts, decays, has_calm_detours, has_commits, has_crowd,
     has_late_refill, has_members, has_race, has_share_group, has_streams_group, has_tiers,
     has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, restores_one_of_two,
     rewinds, strands,
@@ -90,13 +90,17 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 51] = [
+pub const BUGS: [Bug; 52] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
     Bug {
         seeds: repeats,
         ..bug("dedup-window-of-one", Rule::Sequence, 20)
+    },
+    Bug {
+        seeds: caches_locally,
+        ..bug("skip-the-crash-buffer", Rule::LostWrite, 20)
     },
     bug("no-directory-sync", Rule::LostWrite, 400),
     bug("recycle-too-early", Rule::Liveness, 40),

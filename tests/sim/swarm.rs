@@ -152,6 +152,8 @@ impl NodeMix {
         config.storage.memtables_kept_bytes = Some(self.memtables_kept_bytes);
         config.storage.commit_bytes_max = self.commit_bytes_max;
         config.storage.block_bytes = self.block_bytes;
+        // Small enough to be full at times, and to wrap around often.
+        config.storage.crash_buffer_bytes = 2 * self.commit_bytes_max;
         if self.adopts {
             config.storage.write_once_commit_bytes_min = 0;
             config.storage.write_once_run_bytes_min = 0;
@@ -280,6 +282,8 @@ pub(crate) enum FaultKind {
     Isolate,
     /// All nodes of a cluster lose their power at once, while the disk of one lags behind.
     Blackout,
+    /// All processes are killed while their disks are far behind.
+    KillAll,
     /// A node of a cluster loses its disk. Once in a seed.
     Wipe,
     /// Two nodes do not reach each other, for a while or until the faults end.
@@ -485,7 +489,33 @@ impl Mix {
                 mix.make_majority(mix.cluster.unwrap_or(cluster), seed);
             }
         }
+        if caches_locally(seed) {
+            mix.make_caching_local();
+        }
         mix
+    }
+
+    fn make_caching_local(&mut self) {
+        let kinds = &mut self.faults.kinds;
+        // A batch is only in the crash buffer while it waits for a slow commit.
+        kinds.extend([
+            FaultKind::KillAll,
+            FaultKind::KillProcess,
+            FaultKind::SlowDisk,
+        ]);
+        if self.cluster.is_none() {
+            kinds.retain(|kind| *kind != FaultKind::KillPower);
+        }
+        for topic in &mut self.topics {
+            topic.configs.retain(|(name, _)| *name != "write.caching");
+            if !topic
+                .configs
+                .iter()
+                .any(|(name, _)| *name == "commit.quorum")
+            {
+                topic.configs.push(("write.caching", "local".to_owned()));
+            }
+        }
     }
 
     fn make_majority(&mut self, cluster: ClusterMix, seed: u64) {

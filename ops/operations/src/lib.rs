@@ -49,6 +49,7 @@ pub mod tiers;
 pub mod time;
 pub mod topics;
 pub mod transactions;
+pub mod unbuffered;
 pub mod upgrade;
 pub mod users;
 

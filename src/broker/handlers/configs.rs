@@ -11,7 +11,7 @@ use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::{BrokerAddress, Routing};
 use streambus_metadata::{
-    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, SIXTH_VERSION,
+    Alteration, Change, Command, ConfigEdit, ConfigOp, ConfigScope, Refusal, SIXTH_VERSION, Topic,
     topic_name,
 };
 use streambus_proto::error_code::ErrorCode;
@@ -40,6 +40,7 @@ use streambus_proto::messages::list_config_resources_response::{
     ConfigResource, ListConfigResourcesResponse,
 };
 use streambus_proto::wire::ArrayBuilder;
+use streambus_settings::caching::{UNBUFFERED_REASON, UNBUFFERED_REPLICAS};
 use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
 use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, WANTED_REPLICAS};
@@ -161,9 +162,10 @@ fn describe(
                 show_hold_as_default(entry);
             }
             let keys = resource.configuration_keys.as_ref();
-            // Only a request that names it gets it, because tools copy all settings of a topic.
-            if keys.is_some_and(|keys| !keys.is_empty()) && asked(WANTED_REPLICAS) {
-                entries.extend(cluster.wanted_replicas(&topic).map(wanted_replicas_entry));
+            // Only a request that names them gets them, because tools copy all settings of a topic.
+            if keys.is_some_and(|keys| !keys.is_empty()) {
+                let facts = topic_facts(cluster, &topic).into_iter();
+                entries.extend(facts.filter(|entry| asked(&entry.name)));
             }
             Ok(entries)
         }
@@ -452,15 +454,28 @@ fn broker_entry(
     }
 }
 
-fn wanted_replicas_entry(factor: usize) -> DescribeConfigsResourceResult<'static> {
-    DescribeConfigsResourceResult {
-        name: WANTED_REPLICAS.into(),
-        value: Some(factor.to_string().into()),
+/// The read-only entries that say what a topic lacks: replicas, or their crash buffers.
+fn topic_facts(
+    cluster: ClusterFacts<'_>,
+    topic: &Topic,
+) -> Vec<DescribeConfigsResourceResult<'static>> {
+    let entry = |name: &'static str, kind: Kind, value: String| DescribeConfigsResourceResult {
+        name: name.into(),
+        value: Some(value.into()),
         read_only: true,
         config_source: ConfigSource::Topic.code(),
-        config_type: Kind::Int.code(),
+        config_type: kind.code(),
         ..DescribeConfigsResourceResult::default()
+    };
+    let mut facts = Vec::new();
+    if let Some(factor) = cluster.wanted_replicas(topic) {
+        facts.push(entry(WANTED_REPLICAS, Kind::Int, factor.to_string()));
     }
+    if let Some((count, reason)) = cluster.unbuffered_replicas(topic) {
+        facts.push(entry(UNBUFFERED_REPLICAS, Kind::Int, count.to_string()));
+        facts.push(entry(UNBUFFERED_REASON, Kind::String, reason));
+    }
+    facts
 }
 
 fn logger_entry(log_level: &str) -> DescribeConfigsResourceResult<'static> {

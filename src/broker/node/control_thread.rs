@@ -15,9 +15,9 @@ use streambus_broker_control::log::OpenedLog;
 use streambus_broker_control::quorum::{ClusterRules, OwnNode, Quorum, QuorumHandle, SearchEnd};
 use streambus_broker_control::{Controller, Leaseholder, MetadataScrub, second_cluster};
 use streambus_broker_shard::Messenger;
-use streambus_broker_shard::replicas::{Holes, LeftMarks};
+use streambus_broker_shard::replicas::Holes;
 use streambus_broker_shard::upkeep;
-use streambus_metadata::commands::{LoseCache, ReportDisks, SuspectNode};
+use streambus_metadata::commands::{ReportDisks, SuspectNode};
 use streambus_metadata::{Command, DataDirectory, Decision, NodeFile};
 use streambus_planted as planted;
 use streambus_rules::lease::Lease;
@@ -39,8 +39,6 @@ const HAND_OVER_WITHIN: Duration = Duration::from_secs(1);
 /// the address counts as running until its session ends. If that one is the controller, it counts
 /// until it has registered again, and it may wait for a third one itself.
 const COLLISIONS_MAX: u32 = 8;
-/// The most topics in one request to the controller.
-const TOPICS_MAX: usize = 1_000;
 /// Why a node ends that the cluster no longer has.
 const REMOVED: &str = "this node was removed from the cluster, or another data directory has taken its place; to join again, choose an empty directory, or keep its records with `streambus storage rejoin`";
 
@@ -266,22 +264,9 @@ impl ControlThread {
     /// Tells the cluster which topics may have lost cached records here. The node serves only after
     /// this, so the cores have not written marks of their own yet.
     async fn report_lost_cache(&self) -> Result<(), String> {
-        let failed = |error| format!("{error}; check the disk, and start the node again");
-        let marks = LeftMarks::of(Path::new(&self.start.config.data.dir)).map_err(failed)?;
+        let submit = async |command| self.submit_at_start(command).await;
         let node = self.start.identity.node;
-        let topics = marks.topics();
-        if topics.is_empty() {
-            return Ok(());
-        }
-        tracing::warn!(
-            topics = topics.len(),
-            "the node has crashed, so its replicas of topics with write.caching copy what they lack before they count again"
-        );
-        for topics in topics.chunks(TOPICS_MAX).map(<[_]>::to_vec) {
-            self.submit_at_start(LoseCache { node, topics }.into())
-                .await?;
-        }
-        marks.remove().await.map_err(failed)
+        self.start.cached_writes.settle(node, submit).await
     }
 
     async fn register(&self, is_whole: bool) -> Result<(), String> {

@@ -88,6 +88,9 @@ async fn open_and_serve(
             start.around.health.set(State::AwaitingController);
         }
     }
+    if start.cluster.is_none() {
+        begin_caching_alone(&start, &shard).await;
+    }
     let broker = Broker::new(
         Rc::clone(&shard),
         Arc::clone(&start.config),
@@ -118,6 +121,28 @@ async fn open_and_serve(
     }
     start.around.health.end(core);
     Ok(())
+}
+
+/// Holds back the core of a standalone node until the partitions that may have lost cached records
+/// have new leader epochs. In a cluster, the control thread does that before the node is unfenced.
+async fn begin_caching_alone(start: &Start, shard: &Shard) {
+    if shard.core().0 == 0 {
+        let submit = async |command| match shard.messenger.submit(command).await {
+            Ok(_) => Ok(()),
+            Err(refusal) => Err(format!(
+                "topics with write.caching may have lost records, and their new leader epochs can't be stored: {refusal}"
+            )),
+        };
+        or_halt(
+            start
+                .cached_writes
+                .settle(start.identity.node, submit)
+                .await,
+        )
+        .await;
+    }
+    start.cached_writes.settled().await;
+    replicas::begin_caching(&shard.replicas, &shard.messenger, &start.config);
 }
 
 /// What writes the metadata log.
@@ -314,11 +339,7 @@ async fn meet_other_nodes(
         suspect_lanes,
         Duration::from_millis(start.config.cluster.restart_wait_ms),
     );
-    replicas::begin_caching(
-        &shard.replicas,
-        &shard.messenger,
-        Path::new(&start.config.data.dir),
-    );
+    replicas::begin_caching(&shard.replicas, &shard.messenger, &start.config);
     let network = start.around.network(&start.config, core);
     broker.reach_nodes_by(Rc::clone(&network));
     let session = Duration::from_millis(start.config.cluster.session_timeout_ms);

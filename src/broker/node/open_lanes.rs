@@ -171,17 +171,20 @@ async fn open_lane(
         repaired.map_err(|reason| Unopened::Lost(said(reason)))?;
         opened = open().await;
     }
-    let (lane, recovery) = opened.map_err(|error| match &error {
+    let unopened = |error: StorageError| match &error {
         StorageError::Disk { source, .. } if source.is_of_device() => {
             Unopened::Lost(said(error.to_string()))
         }
         _ if is_damage(&error) => Unopened::Lost(said(error.to_string())),
         _ => refused(error.to_string()),
-    })?;
+    };
+    let (lane, recovery) = opened.map_err(unopened)?;
     let is_known = (start.cluster.is_some() || start.disks.is_several())
         && check_identity(start, number, lane.id())
             .await
             .map_err(refused)?;
+    let replayed = start.cached_writes.replay(number, (lane, recovery)).await;
+    let (lane, recovery) = replayed.map_err(unopened)?;
     if let Some(member) = &start.cluster {
         member
             .has_torn_tail

@@ -32,6 +32,7 @@ use streambus_telemetry::{BreakerMetrics, Health, Registry, State};
 use streambus_tiers::ObjectStore;
 
 use super::admission;
+use super::cached_writes::CachedWrites;
 use super::disks::Disks;
 use super::lane_count;
 use super::late_writes::await_late_writes;
@@ -112,6 +113,7 @@ pub struct Start {
     pub(super) identity: Identity,
     pub(super) lanes: u16,
     pub(super) disks: Disks,
+    pub(super) cached_writes: CachedWrites,
     pub(super) connections: Arc<ConnectionLimits>,
     pub(super) listeners: Vec<TakenListener>,
     /// `None` if the node is alone.
@@ -261,6 +263,7 @@ async fn lock_and_check(
     config.storage.table_files_max = Some(table_files);
     let start = Start {
         memory,
+        cached_writes: CachedWrites::find(&config).map_err(|error| failed(error.to_string()))?,
         connections,
         config: Arc::new(config),
         identity,

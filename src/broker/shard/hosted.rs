@@ -17,6 +17,7 @@ use streambus_proto::validation::TopicValidation;
 use streambus_rules::partition::Partition;
 use streambus_rules::partition::life::{ReplicaLife, ReplicaLog};
 use streambus_rules::partition::producers::Producers;
+use streambus_settings::caching::CachingMode;
 use streambus_settings::topics::TopicSettings;
 use streambus_shards::sync::Line;
 use streambus_storage::{Lane, RecoveredPartition};
@@ -104,6 +105,9 @@ impl HostedPartition {
         match end {
             End::HighWatermark => self.partition.high_watermark(),
             End::LastStable => self.partition.last_stable_offset(),
+            End::Durable if self.caching == Caching::On(CachingMode::Local) => {
+                self.partition.accepted_end()
+            }
             // With `write.caching`, the high watermark may pass the durable end. A committed record
             // is as safe as a durable one.
             End::Durable => self
@@ -199,14 +203,10 @@ impl HostedPartition {
         self.replicas = replicas;
     }
 
-    /// Records whether the topic has its cache mark on disk, without which no write is cached. A
+    /// Records which cache mark the topic has on disk, without which no write is cached. A
     /// mark alone never turns caching on. See `replicas/cache_marks.rs`.
-    pub(super) fn set_marked(&mut self, is_marked: bool) {
-        self.caching = match (self.caching, is_marked) {
-            (Caching::Off, _) => Caching::Off,
-            (_, false) => Caching::Unmarked,
-            (_, true) => Caching::On,
-        };
+    pub(super) fn set_marked(&mut self, marked: Option<CachingMode>) {
+        self.caching = Caching::new(self.caching.wanted(), marked);
     }
 
     /// The facts about the log that [`ReplicaLife`] needs for its decisions.

@@ -7,7 +7,8 @@
 //!    that had to be synced, such as those of transactions.
 //! 3. The replica with the longest log that extends the reference becomes the leader.
 //!
-//! That election is recorded as unclean, because the last records may be on no disk.
+//! That election is recorded as unclean, because the last records may be on no disk. A standalone
+//! node has no logs to compare, so it records such an election at once.
 
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
@@ -18,6 +19,7 @@ use streambus_proto::ids::TopicId;
 use streambus_proto::partition::PartitionKey;
 
 use crate::derived::AsPlain;
+use crate::tables::UncleanElection;
 use crate::{
     Change, Decide, Image, NodeFile, NodeId, PartitionPlace, Record, Refusal, places, successors,
 };
@@ -97,7 +99,7 @@ impl AwaitedLogs {
 
 /// A node reports that it crashed while it cached records of these topics. The node sends this
 /// after its registration, which voids what it has reported to leaders, and before its first
-/// heartbeat.
+/// heartbeat. A standalone node sends it before it serves.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct LoseCache {
     /// The node.
@@ -115,7 +117,8 @@ impl Decide for LoseCache {
         if planted::on("trust-a-lost-cache") {
             return Ok(changes);
         }
-        if image.serves(self.node) {
+        let is_standalone = image.voters().is_empty() && image.serves(self.node);
+        if image.serves(self.node) && !is_standalone {
             // This is a late copy of the command.
             return Ok(changes);
         }
@@ -126,7 +129,12 @@ impl Decide for LoseCache {
             if !place.is_complete_on(self.node) {
                 continue;
             }
-            if let Some(place) = place.without_lost_replica(self.node, image) {
+            if is_standalone {
+                let place = place.led_by(self.node);
+                let leader_epoch = place.leader_epoch;
+                changes.push(Change::PartitionChanged { id, index, place });
+                changes.push(Change::put((id, index), UncleanElection { leader_epoch }));
+            } else if let Some(place) = place.without_lost_replica(self.node, image) {
                 changes.push(Change::PartitionChanged { id, index, place });
             } else {
                 let place = place.offline(self.node);
@@ -213,7 +221,6 @@ mod tests {
     use super::*;
     use crate::Edit;
     use crate::derived::Golden;
-    use crate::tables::UncleanElection;
     use crate::test_cluster::{ID, KEY, TestCluster, auto};
 
     const LOG: ReportedLog = ReportedLog {
@@ -310,6 +317,33 @@ mod tests {
     }
 
     #[test]
+    fn a_standalone_node_begins_a_new_leader_epoch_at_once() {
+        let mut cluster = TestCluster::new(6, 1, &[]);
+        let local = [("write.caching", "local")];
+        cluster.create(auto(1), &local).unwrap();
+        let node = NodeId(0);
+        let topics = vec![ID];
+        cluster.decide(&LoseCache { node, topics }.into()).unwrap();
+        assert_eq!(cluster.place().in_sync, [node]);
+        assert_eq!(cluster.place().leader_epoch.0, 1);
+        assert_eq!(UncleanElection::of(&cluster.0, KEY).unwrap().0, 1);
+    }
+
+    #[test]
+    fn local_caching_needs_version_6_and_refuses_conditions_and_majorities() {
+        let local = ("write.caching", "local");
+        for (version, other, says) in [
+            (5, ("retention.ms", "1000"), "cluster version 6"),
+            (6, ("append.conditions", "optional"), "write.caching=local"),
+            (6, ("commit.quorum", "majority"), "write.caching=local"),
+        ] {
+            let mut cluster = TestCluster::new(version, 3, &[]);
+            let refusal = cluster.create(auto(3), &[local, other]).unwrap_err();
+            assert!(refusal.message.contains(says), "{refusal}");
+        }
+    }
+
+    #[test]
     fn a_move_between_cores_does_not_end_the_wait() {
         let mut cluster = TestCluster::new(5, 1, &[]);
         cluster.create(auto(1), &[]).unwrap();
@@ -336,7 +370,10 @@ mod tests {
             let mut cluster = TestCluster::new(5, 3, &[("min.insync.replicas", of_file)]);
             cluster.create(auto(3), &asked).unwrap();
             assert_eq!(
-                cluster.0.may_cache(cluster.0.topic("t").unwrap(), 0),
+                cluster
+                    .0
+                    .may_cache(cluster.0.topic("t").unwrap(), 0)
+                    .is_some(),
                 caches
             );
         }

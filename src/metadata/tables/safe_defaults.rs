@@ -12,9 +12,10 @@ use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::ids::TopicId;
+use streambus_settings::caching::{self, CachingMode};
+use streambus_settings::conditions;
 use streambus_settings::layers::{ConfigMap, Layers};
 use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS, TopicSettings, UNCLEAN_ELECTION};
-use streambus_settings::{caching, conditions};
 
 use crate::eligible::configured_minimum;
 use crate::reassignments::planned_replicas;
@@ -180,8 +181,8 @@ impl<'a> TopicChange<'a> {
                 None => replication::safe_in_sync_min(image, file, self.replicas),
             };
             chosen.caching_in_sync_min = match inheriting(IN_SYNC_MIN) {
-                _ if !caching::is_asked(own) => None,
-                Some(topic) if caching::is_asked(&topic.configs) => {
+                _ if !caches_in_replicas(own) => None,
+                Some(topic) if caches_in_replicas(&topic.configs) => {
                     defaults_of(topic).caching_in_sync_min
                 }
                 _ => replication::caching_in_sync_min(image, file),
@@ -247,6 +248,11 @@ pub(crate) fn follow_growth(
     let record = grown.store(image, id, &mut configs);
     let altered = Change::TopicConfigsSet { id, configs };
     [altered].into_iter().chain(record).collect()
+}
+
+/// Whether a topic has the kind of `write.caching` that needs a second replica in sync.
+fn caches_in_replicas(own: &ConfigMap) -> bool {
+    caching::mode(own) == Some(CachingMode::Replicas)
 }
 
 #[cfg(test)]

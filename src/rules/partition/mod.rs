@@ -258,7 +258,14 @@ impl Partition {
     }
 
     /// Lets the newest batch count before its sync, if it may. The log ended at `from` before it.
-    pub fn cache(&mut self, from: Offset, batch: &BatchView<'_>, now: Duration) {
+    /// `secure` is asked last: it stores the batch as the topic requires, or returns `false`.
+    pub fn cache(
+        &mut self,
+        from: Offset,
+        batch: &BatchView<'_>,
+        now: Duration,
+        secure: impl FnOnce() -> bool,
+    ) {
         let attributes = batch.attributes();
         let mut must_sync = attributes.is_transactional() || attributes.is_control();
         if planted::on("cache-transactions") {
@@ -268,7 +275,7 @@ impl Partition {
             return;
         }
         let cache = self.cache.get_or_insert_default();
-        cache.offer(from..self.log_end, batch.as_bytes().len(), now);
+        cache.offer(from..self.log_end, batch.as_bytes().len(), now, secure);
         self.accepted_end = cache.reach(self.accepted_end);
         if planted::on("accepted-is-durable") {
             self.durable(self.accepted_end);

@@ -1,6 +1,6 @@
 //! Decides which batches of a replica count before they are synced (`write.caching`).
 //!
-//! Only batches that were offered count early. Any other one, such as a marker, leaves a gap that
+//! Only batches that the cache took count early. Any other one, such as a marker, leaves a gap that
 //! only its sync closes. So a replica never reports an end past a batch that must be synced.
 
 use std::collections::VecDeque;
@@ -35,12 +35,19 @@ impl WriteCache {
         self.batches.is_empty()
     }
 
-    /// Adds the newest batch, unless the disk is too far behind.
-    pub(super) fn offer(&mut self, offsets: Range<Offset>, bytes: usize, now: Duration) {
+    /// Adds the newest batch, unless the disk is too far behind or `secure` fails.
+    pub(super) fn offer(
+        &mut self,
+        offsets: Range<Offset>,
+        bytes: usize,
+        now: Duration,
+        secure: impl FnOnce() -> bool,
+    ) {
         let oldest = self.batches.front().map_or(now, |batch| batch.appended);
         if self.bytes + bytes <= BYTES_MAX
             && self.batches.len() < BATCHES_MAX
             && now.saturating_sub(oldest) <= AGE_MAX
+            && secure()
         {
             self.bytes += bytes;
             self.batches.push_back(CachedBatch {
@@ -83,10 +90,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_batch_that_was_not_offered_holds_back_later_ones_until_its_sync() {
+    fn a_batch_that_was_not_taken_holds_back_later_ones_until_its_sync() {
         let mut cache = WriteCache::default();
-        for base in [0, 1, 3, 4] {
-            cache.offer(Offset(base)..Offset(base + 1), 1, Duration::ZERO);
+        for base in 0..5 {
+            let secure = || base != 2;
+            cache.offer(Offset(base)..Offset(base + 1), 1, Duration::ZERO, secure);
         }
         for (durable, accepted) in [(0, 2), (2, 2), (3, 5), (6, 6)] {
             cache.synced(Offset(durable));
@@ -101,7 +109,7 @@ mod tests {
             let mut cache = WriteCache::default();
             for base in 0..2_000_i64 {
                 let now = Duration::from_millis(base.unsigned_abs() * pause_ms);
-                cache.offer(Offset(base)..Offset(base + 1), bytes, now);
+                cache.offer(Offset(base)..Offset(base + 1), bytes, now, || true);
             }
             assert_eq!(cache.reach(Offset(0)), Offset(accepted));
         }

@@ -15,13 +15,13 @@ use streambus_tests::history::{Acks, Log, Value};
 
 use crate::rig::{PARTITIONS, Rig, TOPIC, clustered_with};
 
-const ALL: [usize; 3] = [0, 1, 2];
-const LOSSES: &str = "streambus_cluster_cache_losses_total";
+pub(crate) const ALL: [usize; 3] = [0, 1, 2];
+pub(crate) const LOSSES: &str = "streambus_cluster_cache_losses_total";
 const AWAITING: &str = "streambus_cluster_awaiting_replicas_partitions";
 /// Longer than `cluster.restart_wait_ms`.
 const SETTLED: Duration = Duration::from_secs(8);
 /// Far longer than a round trip, and far shorter than a write to a disk that hangs.
-const MOMENT: Duration = Duration::from_millis(300);
+pub(crate) const MOMENT: Duration = Duration::from_millis(300);
 
 /// Runs a scenario after 30 records, which are synced.
 pub(crate) fn cached<F: Future<Output = ()> + 'static>(
@@ -41,7 +41,7 @@ pub(crate) fn cached<F: Future<Output = ()> + 'static>(
 
 impl Rig {
     /// Lets each write to the lanes of these nodes take 5 s or more.
-    fn hang(&self, nodes: &[usize]) {
+    pub(crate) fn hang(&self, nodes: &[usize]) {
         for nth in nodes {
             self.world
                 .disk(self.nth(*nth).host())
@@ -56,7 +56,7 @@ impl Rig {
         }
     }
 
-    async fn is_acknowledged_early(&self, acks: Acks) -> bool {
+    pub(crate) async fn is_acknowledged_early(&self, acks: Acks) -> bool {
         timeout(MOMENT, self.produce_with(acks, 30, 30_000)).await == Ok(30)
     }
 
@@ -67,7 +67,7 @@ impl Rig {
         sleep(Duration::from_millis(10)).await;
     }
 
-    async fn alter(&self, setting: (&'static str, &'static str)) {
+    pub(crate) async fn alter(&self, setting: (&'static str, &'static str)) {
         let client = self.new_client();
         self.on_client(async move { client.configure_topic(TOPIC, setting).await })
             .await
@@ -75,7 +75,7 @@ impl Rig {
         sleep(MOMENT).await;
     }
 
-    async fn replicas_are_equal(&self) {
+    pub(crate) async fn replicas_are_equal(&self) {
         sleep(SETTLED).await;
         let client = self.new_client();
         self.on_client(async move {
@@ -181,7 +181,7 @@ rule!(
     "too early"
 );
 
-async fn transaction(rig: Rc<Rig>) {
+pub(crate) async fn transaction(rig: Rc<Rig>) {
     let shared = Rc::clone(&rig);
     rig.on_client(async move {
         let client = Rc::clone(&shared.client);

@@ -21,6 +21,7 @@ mod isolation;
 mod large_topic;
 mod late_writes;
 mod links;
+mod local_caching;
 mod majority;
 mod migration;
 mod mirror;

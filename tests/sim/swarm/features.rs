@@ -169,6 +169,17 @@ pub(super) fn caches(seed: u64) -> bool {
             && !has_majority(seed)
             && !is_mixed(seed))
         || mixes(seed, "caching", 15)
+        || caches_locally(seed)
+}
+
+/// These seeds have topics with `write.caching=local`: all of the first range, on one node, and
+/// many of the second, in a cluster. Any process may be killed, but only one node of a cluster
+/// loses its power. So no record may be lost.
+pub const LOCAL_CACHING_SEEDS: [Range<u64>; 2] = [800_000..900_000, 18_000_000..u64::MAX];
+
+pub(crate) fn caches_locally(seed: u64) -> bool {
+    let [alone, in_a_cluster] = LOCAL_CACHING_SEEDS;
+    alone.contains(&seed) || (in_a_cluster.contains(&seed) && mixes(seed, "local caching", 40))
 }
 
 /// The million seeds from this one on have a share group, unless they upgrade.

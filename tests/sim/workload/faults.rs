@@ -12,7 +12,9 @@ use streambus_shards::{Task, now, sleep, spawn, timeout};
 
 use super::{Scene, decay, removal, restore};
 use crate::cluster::{DATA_DIR, Node, SECOND_DIR};
-use crate::swarm::{FaultKind, MIN_FREE_BYTES, has_calm_detours, has_calm_refills, is_mixed};
+use crate::swarm::{
+    FaultKind, MIN_FREE_BYTES, caches_locally, has_calm_detours, has_calm_refills, is_mixed,
+};
 
 /// What a panic of ours says.
 pub(crate) const PANIC: &str = "a panic that the simulator asked for";
@@ -178,7 +180,9 @@ fn victim(scene: &Scene, kind: FaultKind, aim: Option<usize>) -> &Node {
             | FaultKind::Partition
             | FaultKind::Reset
     );
-    if scene.mix.caches && !keeps_memory {
+    let keeps_buffers = matches!(kind, FaultKind::KillProcess | FaultKind::Panic)
+        && caches_locally(scene.world.seed());
+    if scene.mix.caches && !keeps_memory && !keeps_buffers {
         return &scene.nodes[0];
     }
     let aimed = aim.and_then(|node| scene.nodes.get(node));
@@ -246,6 +250,7 @@ async fn happen(scene: &Rc<Scene>, (kind, node): (FaultKind, &Node), passing: &T
         FaultKind::Isolate => isolate(scene, host, passing),
         FaultKind::CutLink | FaultKind::SlowLink => strike_link(scene, host, kind, passing),
         FaultKind::Blackout => blackout(scene, &disk).await,
+        FaultKind::KillAll => kill_all(scene).await,
         FaultKind::Wipe => wipe(scene, node, passing),
         FaultKind::Outage => outage(scene, node, passing),
     }
@@ -276,6 +281,14 @@ async fn blackout(scene: &Scene, lagging: &DiskFaults) {
         node.kill(Kill::Power);
     }
     lagging.slow(DATA_DIR, 1);
+}
+
+async fn kill_all(scene: &Scene) {
+    let disks = || scene.nodes.iter().map(|node| scene.world.disk(node.host()));
+    disks().for_each(|disk| disk.slow(DATA_DIR, 500));
+    sleep(scene.trouble.time(0, 200)).await;
+    scene.nodes.iter().for_each(|node| node.kill(Kill::Process));
+    disks().for_each(|disk| disk.slow(DATA_DIR, 1));
 }
 
 async fn damage(scene: &Rc<Scene>, node: &Node, kind: FaultKind, passing: &TransientFaults) {

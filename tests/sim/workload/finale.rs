@@ -305,7 +305,12 @@ async fn disk_at_rest(scene: &Rc<Scene>) -> Vec<Breach> {
             let mut files = node.files();
             // A repair keeps the files that it replaces.
             files.retain(|file| !(node.repairs() && file.path.contains("/quarantine/")));
-            disk::check(&files, allowance)
+            let mut breaches = disk::check(&files, allowance);
+            if scene.world.tmpfs_bytes(node.host()) > 0 && !node.has_failed_disk() {
+                let stays = "a crash buffer stays, although no topic needs it";
+                breaches.push(Breach::liveness(stays.to_owned()));
+            }
+            breaches
         };
         let breaches: Vec<Breach> = scene.nodes.iter().flat_map(check).collect();
         if breaches.is_empty() || now() >= end {

@@ -11,10 +11,11 @@ use streambus_client::router::{Partition, Topic};
 use streambus_operations::int64::Int64;
 use streambus_operations::results::{self, Missing, PartitionView, TopicSummary};
 use streambus_operations::topics::Shortfall;
+use streambus_operations::unbuffered::UnbufferedReplicas;
 use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
-use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::caching::{self, CachingMode, WRITE_CACHING};
 use streambus_settings::tiering;
 use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS};
 use streambus_settings::{Setting, table};
@@ -196,9 +197,10 @@ fn describe(
         eprintln!("some offsets or sizes are unknown: {gap}");
     }
     let shortfalls = Shortfall::among(client, std::slice::from_ref(&topic))?;
+    let caching = caching_note(client, &topic, &configs)?;
     Ok(match format {
         Format::Text => {
-            let notes = [caching_note(&topic, &configs), hold::note(name, &configs)];
+            let notes = [caching, hold::note(name, &configs)];
             let notes: String = notes.into_iter().flatten().map(|it| it + "\n").collect();
             to_text(&topic, &described, &configs, sections)
                 + &shortfall::to_text(&shortfalls)
@@ -206,7 +208,15 @@ fn describe(
         }
         Format::Json => {
             let defaults = client.inherited_configs(name)?;
-            to_json(&topic, &described, &configs, &defaults, &shortfalls, &gaps)
+            to_json(
+                &topic,
+                &described,
+                &configs,
+                &defaults,
+                &shortfalls,
+                &gaps,
+                caching,
+            )
         }
     })
 }
@@ -253,7 +263,11 @@ fn is_safe_default(config: &ConfigEntry) -> bool {
 }
 
 /// Says why a topic that sets `write.caching` does not cache.
-fn caching_note(topic: &Topic, configs: &[ConfigEntry]) -> Option<String> {
+fn caching_note(
+    client: &mut Client,
+    topic: &Topic,
+    configs: &[ConfigEntry],
+) -> Result<Option<String>, CliError> {
     let value = |name: &str| {
         configs
             .iter()
@@ -261,12 +275,22 @@ fn caching_note(topic: &Topic, configs: &[ConfigEntry]) -> Option<String> {
             .value
             .as_deref()
     };
-    value(WRITE_CACHING).filter(|value| caching::is_on(value))?;
-    let least = value(IN_SYNC_MIN)?.trim().parse().ok()?;
-    let why = caching::obstacle(&topic.name, replicas(topic), least)?;
-    Some(format!(
-        "{WRITE_CACHING} has no effect, because {why}: records are synced as usual"
-    ))
+    let mode = value(WRITE_CACHING).and_then(CachingMode::of);
+    let least = value(IN_SYNC_MIN).and_then(|least| least.trim().parse().ok());
+    let (Some(mode), Some(least)) = (mode, least) else {
+        return Ok(None);
+    };
+    if let Some(why) = mode.obstacle(&topic.name, replicas(topic), least) {
+        return Ok(Some(format!(
+            "{WRITE_CACHING} has no effect, because {why}: records are synced as usual"
+        )));
+    }
+    Ok(UnbufferedReplicas::of(client, topic)?.map(|unbuffered| {
+        let UnbufferedReplicas { count, all, reason } = unbuffered;
+        format!(
+            "{WRITE_CACHING} has no effect on {count} of {all} replicas, whose records are synced as usual; {reason}"
+        )
+    }))
 }
 
 /// The source of a setting, by the protocol's number.
@@ -389,6 +413,7 @@ fn to_json(
     defaults: &BTreeMap<String, String>,
     shortfalls: &[Shortfall],
     gaps: &[Gap],
+    write_caching_note: Option<String>,
 ) -> String {
     let partitions = partitions.iter().map(|details| {
         let mut view = PartitionView::of(&details.partition, &[]);
@@ -408,7 +433,7 @@ fn to_json(
         internal: topic.is_internal,
         partitions: partitions.collect(),
         settings: settings.collect(),
-        write_caching_note: caching_note(topic, configs),
+        write_caching_note,
         restore_hold_note: hold::note(&topic.name, configs),
         waiting_for_nodes: shortfalls,
         missing: gaps.iter().map(Missing::of).collect(),
@@ -504,6 +529,7 @@ mod tests {
             &BTreeMap::from([("segment.ms".to_owned(), "1".to_owned())]),
             &[],
             &[],
+            None,
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);

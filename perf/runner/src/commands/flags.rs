@@ -74,7 +74,7 @@ macro_rules! with_shared_flags {
             /// the replicas of each partition (default: the broker's)
             #[argh(option)]
             replicas: Option<u16>,
-            /// a setting of the topic as NAME=VALUE, such as write.caching=true; may be repeated
+            /// a setting of the topic as NAME=VALUE, such as write.caching=local; may be repeated
             #[argh(option, from_str_fn(crate::commands::flags::topic_config))]
             topic_config: Vec<(String, String)>,
             /// how much of the whole topic retention keeps; 0 for all

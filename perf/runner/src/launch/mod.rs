@@ -136,6 +136,18 @@ pub(crate) struct LocalCluster {
     relays: Relays,
     /// After `nodes`, so that they end first.
     _home: TempDir,
+    /// After `_home`, because a buffer stays for as long as its data directory does.
+    _buffers: LeftBuffers,
+}
+
+/// Frees the crash buffers of killed nodes when it is dropped.
+#[derive(Debug)]
+struct LeftBuffers;
+
+impl Drop for LeftBuffers {
+    fn drop(&mut self) {
+        streambus_shards::SurvivingMemory::remove_orphans(None);
+    }
 }
 
 impl LocalCluster {
@@ -188,6 +200,7 @@ impl LocalCluster {
             security: security.clone(),
             relays,
             _home: home,
+            _buffers: LeftBuffers,
         };
         cluster.revive(runner)?;
         let running = Subject::running(cluster.endpoint());

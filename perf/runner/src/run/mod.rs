@@ -268,6 +268,10 @@ impl Runner {
             }
         }
         let (tally, verified) = topic.finish(team)?;
+        if result.conditions.syncs == Some(false) && !processes.runs("java") {
+            // A node says only a moment after the topic's creation that it has no crash buffer.
+            result.conditions.syncs = topic.streambus_syncs().or(Some(false));
+        }
         result.verified_records = subject.keeps_records.then_some(verified);
         result
             .figures

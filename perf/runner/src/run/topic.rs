@@ -10,8 +10,9 @@ use streambus_client::consumer::Isolation;
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
+use streambus_operations::unbuffered::UnbufferedReplicas;
 use streambus_proto::inserted::Inserted;
-use streambus_settings::caching::{self, WRITE_CACHING};
+use streambus_settings::caching::{CachingMode, WRITE_CACHING};
 use streambus_settings::topics::IN_SYNC_MIN;
 
 use super::team::Team;
@@ -233,15 +234,18 @@ impl<'r> LoadedTopic<'r> {
             .configs
             .iter()
             .rfind(|(name, _)| name == WRITE_CACHING);
-        if !asked.is_some_and(|(_, value)| caching::is_on(value))
-            || produce.transaction_records.is_some()
-        {
+        let mode = asked.and_then(|(_, value)| CachingMode::of(value));
+        let Some(mode) = mode.filter(|_| produce.transaction_records.is_none()) else {
+            return Some(true);
+        };
+        let in_sync_min = self.settings()?.get(IN_SYNC_MIN)?.trim().parse().ok()?;
+        let topic = self.client.router().topic(&self.job.topic)?.clone();
+        let replicas = topic.partitions.get(&0)?.replicas.len();
+        if mode.obstacle(&topic.name, replicas, in_sync_min).is_some() {
             return Some(true);
         }
-        let in_sync_min = self.settings()?.get(IN_SYNC_MIN)?.trim().parse().ok()?;
-        let topic = self.client.router().topic(&self.job.topic)?;
-        let replicas = topic.partitions.get(&0)?.replicas.len();
-        Some(caching::obstacle(&topic.name, replicas, in_sync_min).is_some())
+        let unbuffered = UnbufferedReplicas::of(&mut self.client, &topic).ok()?;
+        Some(unbuffered.is_some_and(|replicas| replicas.are_all()))
     }
 
     /// Lets the team end. Returns the tally, and the ends of the partitions.

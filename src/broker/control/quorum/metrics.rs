@@ -40,8 +40,9 @@ fn awaiting_replicas(image: &Image) -> u64 {
     let mut count = 0;
     for topic in image.topics() {
         for (index, place) in (0_i32..).zip(&topic.partitions) {
-            let caches =
-                || image.may_cache(topic, index) || awaited.contains_key(&(topic.id, index));
+            let caches = || {
+                image.may_cache(topic, index).is_some() || awaited.contains_key(&(topic.id, index))
+            };
             count += u64::from(!image.is_led(place) && caches());
         }
     }

@@ -143,6 +143,13 @@ impl<'a> ClusterFacts<'a> {
         self.image.wanted_replicas(topic.id)
     }
 
+    /// How many replicas of a topic sync for lack of a crash buffer, and why the first one does.
+    pub fn unbuffered_replicas(self, topic: &Topic) -> Option<(usize, String)> {
+        let (count, node, missing) = self.image.unbuffered_replicas(topic)?;
+        let reason = format!("node {} has no crash buffer: {}", node.0, missing.reason);
+        Some((count, reason))
+    }
+
     /// The safe defaults of a topic that replace inherited values, or would without its own.
     pub fn safe_defaults(self, topic: &Topic) -> ConfigMap {
         let defaults = SafeDefaults::fallback(self.image, self.image.file(), topic);

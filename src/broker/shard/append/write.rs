@@ -5,8 +5,8 @@ use std::rc::Rc;
 use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{self, BatchView};
+use streambus_settings::caching::CachingMode;
 use streambus_settings::topics::TimestampSource;
-use streambus_shards::now;
 use streambus_storage::{AppendError, Lane};
 
 use super::{AppendState, Appender};
@@ -75,9 +75,12 @@ impl Appender {
         if let Some(producer) = facts.producer.filter(|_| producer_is_new) {
             self.producers.entered(key, producer.producer_id, now_ms);
         }
-        if led.caching() == Caching::On {
-            led.partition
-                .cache(base_offset, &stored, now().since_start());
+        if led.caching().is_on() {
+            led.cache_newest(key, base_offset, leader_epoch, &stored);
+            if led.caching() == Caching::On(CachingMode::Local) {
+                // This replica may be the only one in sync, and then no report would follow.
+                led.update_high_watermark(key);
+            }
         }
         // Replicate at once: followers need not wait until the lane's running commit has ended.
         led.send_up_to(key, led.partition.log_end());

@@ -319,9 +319,8 @@ impl Hosting {
             let claims_start = |image: &NodeView| Some(image.table::<ClaimsStart>().get(&key)?.0);
             hosted.mirror.claims_start = self.image.with(claims_start);
             let may_cache = self.image.with(|image| image.may_cache(topic, index));
-            hosted.caching = self
-                .marks
-                .caching(topic.id, may_cache && hosted.mirror.refusal().is_none());
+            let wanted = may_cache.filter(|_| hosted.mirror.refusal().is_none());
+            hosted.caching = self.marks.caching(key, hosted.lane_number, wanted);
             assume_role(&mut hosted, key, place, role, &self.sources);
             self.settle_second_log(&mut hosted, key);
             self.follow_tier(&mut hosted, key);
@@ -531,7 +530,7 @@ impl Hosting {
         if self.lanes.has_failed(hosted.lane_number) && hosted.partition.has_cached() {
             self.marks.keep_for_next_start(key.topic);
         }
-        self.marks.caching(key.topic, false);
+        self.marks.caching(key, hosted.lane_number, None);
         let role = hosted.role;
         self.retire_log(key, *hosted);
         RoleEvent::between(key, Some(role), None).collect()

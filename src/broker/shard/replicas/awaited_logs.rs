@@ -59,11 +59,15 @@ impl LogReporter {
             return;
         }
         let edited: BTreeSet<_> = delta.edits::<AwaitedLogs>().map(|edit| edit.key).collect();
+        // A standalone node has no other reason for an unclean election.
+        let is_standalone = self.image.with(|image| image.voters().is_empty());
         for (topic, index) in delta.edits::<UncleanElection>().map(|edit| edit.key) {
             let key = PartitionKey { topic, index };
             if let Some(hosted) = self.partitions.get(key)
                 && let Role::Leader(leader_epoch) = hosted.role()
-                && (hosted.caching() != Caching::Off || edited.contains(&(topic, index)))
+                && (hosted.caching() != Caching::Off
+                    || is_standalone
+                    || edited.contains(&(topic, index)))
             {
                 self.metrics.cluster.cache_losses.increment(1);
                 tracing::error!(

@@ -5,26 +5,32 @@
 //! acknowledged records of that topic. Nothing else shows that: the setting may have changed since,
 //! and a lost commit need not leave a torn tail in the log.
 //!
-//! A mark is the empty file `caching/TOPIC-CORE`, with the topic's id in hexadecimal.
+//! A topic has one mark at a time on a core, for one [`CachingMode`]. So the batches of one mode
+//! are synced before those of another count. `left_marks` has the names of the files.
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted as planted;
-use streambus_proto::ids::TopicId;
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
+use streambus_proto::partition::PartitionKey;
+use streambus_proto::records::BatchView;
+use streambus_settings::Config;
+use streambus_settings::caching::CachingMode;
 use streambus_shards::sync::Line;
-use streambus_shards::{CoreId, DiskError, File, OpenOptions, disk, sleep, spawn, yield_if_needed};
+use streambus_shards::{CoreId, DiskError, now, sleep, spawn, yield_if_needed};
 
+use super::crash_buffers::CrashBuffers;
+use super::left_marks::{Mark, create_mark, marks_directory, remove_mark};
 use crate::Messenger;
-use crate::hosted::Partitions;
+use crate::hosted::{HostedPartition, Partitions};
 use crate::image::CoreImage;
 use crate::lifecycle::Lifecycle;
 use crate::parts::{BaseParts, ReplicaParts};
 
-const DIRECTORY: &str = "caching";
 /// How long to wait before a mark is tried again, if its topic has unsynced batches or the disk
 /// returned an error.
 const RETRY_AFTER: Duration = Duration::from_millis(500);
@@ -34,8 +40,54 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 pub(crate) enum Caching {
     Off,
     /// The topic wants caching, but its mark is not durable yet.
-    Unmarked,
-    On,
+    Unmarked(CachingMode),
+    On(CachingMode),
+}
+
+impl Caching {
+    /// The state of a replica whose topic wants one mode, and has the mark of one.
+    pub(crate) fn new(wanted: Option<CachingMode>, marked: Option<CachingMode>) -> Caching {
+        match wanted {
+            None => Caching::Off,
+            Some(mode) if marked == wanted => Caching::On(mode),
+            Some(mode) => Caching::Unmarked(mode),
+        }
+    }
+
+    pub(crate) fn wanted(self) -> Option<CachingMode> {
+        match self {
+            Caching::Off => None,
+            Caching::Unmarked(mode) | Caching::On(mode) => Some(mode),
+        }
+    }
+
+    pub(crate) fn is_on(self) -> bool {
+        matches!(self, Caching::On(_))
+    }
+}
+
+impl HostedPartition {
+    /// Lets the batch that was just appended count before its sync, if it may. The log ended at
+    /// `from` before it. Call this only while caching is on.
+    pub(crate) fn cache_newest(
+        &mut self,
+        key: PartitionKey,
+        from: Offset,
+        leader_epoch: LeaderEpoch,
+        batch: &BatchView<'_>,
+    ) {
+        let needs_buffer = self.caching() == Caching::On(CachingMode::Local);
+        let lane = Rc::clone(self.lane());
+        let secure = || {
+            let mut is_safe = !needs_buffer || lane.buffer_newest(key, from, leader_epoch, batch);
+            if planted::on("acknowledge-without-a-buffer") {
+                is_safe = true;
+            }
+            is_safe
+        };
+        self.partition
+            .cache(from, batch, now().since_start(), secure);
+    }
 }
 
 /// The marks of one core.
@@ -43,7 +95,7 @@ pub(crate) struct CacheMarks {
     /// Set once the controller knows of the marks of earlier starts. No mark changes before that.
     directory: OnceCell<PathBuf>,
     /// The topics whose marks are on disk.
-    durable: RefCell<BTreeSet<TopicId>>,
+    durable: RefCell<BTreeMap<TopicId, CachingMode>>,
     /// The topics that may need a mark, or may no longer need theirs.
     due: RefCell<BTreeSet<TopicId>>,
     /// The topics whose cached records a failed disk may have lost. Their marks stay.
@@ -52,62 +104,11 @@ pub(crate) struct CacheMarks {
     has_task: Cell<bool>,
     /// A lock, so that the background task and the shutdown never change a mark at the same time.
     line: Rc<Line>,
+    buffers: Rc<CrashBuffers>,
     core: CoreId,
     image: Rc<CoreImage>,
     partitions: Rc<Partitions>,
     lifecycle: Rc<Lifecycle>,
-}
-
-/// The marks that earlier starts have left in a data directory.
-pub struct LeftMarks {
-    directory: PathBuf,
-    /// The topic and the file name of each mark.
-    marks: Vec<(TopicId, String)>,
-}
-
-impl LeftMarks {
-    /// Lists the marks in a data directory.
-    ///
-    /// # Errors
-    /// If the disk fails. The node must not serve then.
-    pub fn of(data_dir: &Path) -> Result<LeftMarks, DiskError> {
-        let directory = data_dir.join(DIRECTORY);
-        let names = match disk::list(&directory) {
-            Err(DiskError::NotFound { .. }) => Vec::new(),
-            listed => listed?,
-        };
-        let marks = names
-            .into_iter()
-            .filter_map(|name| Some((topic_of(&name)?, name)))
-            .collect();
-        Ok(LeftMarks { directory, marks })
-    }
-
-    /// The topics that have a mark, each once.
-    pub fn topics(&self) -> Vec<TopicId> {
-        let topics: BTreeSet<TopicId> = self.marks.iter().map(|(topic, _)| *topic).collect();
-        topics.into_iter().collect()
-    }
-
-    /// Removes the marks. Call this once the controller knows of them.
-    ///
-    /// # Errors
-    /// If the disk fails.
-    pub async fn remove(self) -> Result<(), DiskError> {
-        for (_, name) in &self.marks {
-            disk::remove_file(&self.directory.join(name)).await?;
-        }
-        disk::sync_dir(&self.directory).await
-    }
-}
-
-fn file_name(topic: TopicId, core: u16) -> String {
-    format!("{:032x}-{core}", u128::from_be_bytes(topic.0))
-}
-
-fn topic_of(name: &str) -> Option<TopicId> {
-    let bits = u128::from_str_radix(name.split_once('-')?.0, 16).ok()?;
-    Some(TopicId(bits.to_be_bytes()))
 }
 
 impl CacheMarks {
@@ -119,6 +120,7 @@ impl CacheMarks {
             kept: RefCell::default(),
             has_task: Cell::default(),
             line: Rc::default(),
+            buffers: Rc::new(CrashBuffers::new(base)),
             core: base.core,
             image: Rc::clone(&base.image),
             partitions: Rc::clone(&base.partitions),
@@ -126,23 +128,28 @@ impl CacheMarks {
         }
     }
 
-    fn begin(self: &Rc<Self>, data_dir: &Path) {
-        self.directory.get_or_init(|| data_dir.join(DIRECTORY));
+    fn begin(self: &Rc<Self>, config: &Config, controller: &Messenger) {
+        let data_dir = Path::new(&config.data.dir);
+        self.directory.get_or_init(|| marks_directory(data_dir));
         self.update_due_marks();
+        self.buffers.begin(config, controller);
     }
 
-    /// The caching state for a replica of this topic. If the topic's mark does not match
-    /// `is_wanted`, the mark becomes due. So call [`CacheMarks::update_due_marks`] afterwards.
-    pub(crate) fn caching(&self, topic: TopicId, is_wanted: bool) -> Caching {
-        let is_marked = self.durable.borrow().contains(&topic);
-        if is_marked != is_wanted {
-            self.due.borrow_mut().insert(topic);
+    /// The caching state for a replica in this lane. If the topic's mark does not match `wanted`,
+    /// the mark becomes due. So call [`CacheMarks::update_due_marks`] afterwards.
+    pub(crate) fn caching(
+        &self,
+        key: PartitionKey,
+        lane: u16,
+        wanted: Option<CachingMode>,
+    ) -> Caching {
+        let marked = self.durable.borrow().get(&key.topic).copied();
+        if marked != wanted {
+            self.due.borrow_mut().insert(key.topic);
         }
-        match (is_wanted, is_marked) {
-            (false, _) => Caching::Off,
-            (true, false) => Caching::Unmarked,
-            (true, true) => Caching::On,
-        }
+        let wants_buffer = wanted == Some(CachingMode::Local);
+        self.buffers.set_wanted(key, lane, wants_buffer);
+        Caching::new(wanted, marked)
     }
 
     /// Leaves the mark of a topic for the next start.
@@ -177,12 +184,13 @@ impl CacheMarks {
         .detach();
     }
 
-    /// Removes the marks of synced topics. Call this after the lanes are closed.
+    /// Removes the marks of synced topics, and the buffers. Call this after the lanes are closed.
     pub(crate) async fn end_caching(&self) {
         let topics = self.durable.borrow().clone();
-        for topic in topics {
+        for topic in topics.into_keys() {
             self.settle_mark(topic).await;
         }
+        self.buffers.end().await;
     }
 
     /// Writes or removes the mark of a topic, as its replicas need. Returns `false` if that must be
@@ -190,89 +198,74 @@ impl CacheMarks {
     async fn settle_mark(&self, topic: TopicId) -> bool {
         let turn = self.line.join();
         turn.first().await;
-        let mut is_wanted = self.kept.borrow().contains(&topic);
+        let marked = self.durable.borrow().get(&topic).copied();
+        let mut wanted = marked.filter(|_| self.kept.borrow().contains(&topic));
         let mut has_cached = false;
         for hosted in self
             .image
             .keys_of(topic)
             .filter_map(|key| self.partitions.get(key))
         {
-            is_wanted |= hosted.caching() != Caching::Off && !self.lifecycle.is_stopping();
+            if !self.lifecycle.is_stopping() {
+                wanted = wanted.or(hosted.caching().wanted());
+            }
             has_cached |= hosted.partition.has_cached();
         }
         if planted::on("unmark-before-the-sync") {
             has_cached = false;
         }
-        if is_wanted == self.durable.borrow().contains(&topic) {
+        let Some(mode) = marked.or(wanted).filter(|_| marked != wanted) else {
             return true;
-        }
-        if !is_wanted && has_cached {
+        };
+        if marked.is_some() && has_cached {
             return false;
         }
-        let changed = self.change_mark(topic, is_wanted).await;
+        let changed = self.change_mark(topic, mode).await;
+        if wanted.is_some() {
+            // The mark of another mode may be next, or the setting may have changed meanwhile.
+            self.due.borrow_mut().insert(topic);
+        }
         if let Err(error) = &changed {
             tracing::warn!(%error, "a mark of write.caching was not changed, so its topic syncs as usual; check the disk");
         }
         changed.is_ok()
     }
 
-    async fn change_mark(&self, topic: TopicId, is_wanted: bool) -> Result<(), DiskError> {
+    /// Removes the mark of a topic if it has one, and otherwise writes the mark for `mode`.
+    async fn change_mark(&self, topic: TopicId, mode: CachingMode) -> Result<(), DiskError> {
         let directory = self
             .directory
             .get()
             .expect("no mark changes before it is set");
-        let path = directory.join(file_name(topic, self.core.0));
-        if !is_wanted {
-            let was_marked = self.durable.borrow_mut().remove(&topic);
-            assert!(was_marked, "the mark of {topic:?} is removed twice");
-            self.switch_caching(topic, false);
-            disk::remove_file(&path).await?;
-            return disk::sync_dir(directory).await;
+        let core = self.core.0;
+        let path = directory.join(Mark::Topic { topic, core, mode }.file_name());
+        let removed = self.durable.borrow_mut().remove(&topic);
+        if let Some(removed) = removed {
+            assert_eq!(removed, mode, "{topic:?} has another mark");
+            self.switch_caching(topic, None);
+            return remove_mark(&path).await;
         }
-        disk::make_dir_all(directory).await?;
-        let options = OpenOptions {
-            write: true,
-            create: true,
-            ..OpenOptions::default()
-        };
-        File::open(&path, options).await?.datasync().await?;
-        disk::sync_dir(directory).await?;
-        let is_new = self.durable.borrow_mut().insert(topic);
-        assert!(is_new, "the mark of {topic:?} is written twice");
-        self.switch_caching(topic, true);
-        // The setting may have changed meanwhile.
-        self.due.borrow_mut().insert(topic);
+        create_mark(&path).await?;
+        let before = self.durable.borrow_mut().insert(topic, mode);
+        assert!(before.is_none(), "the mark of {topic:?} is written twice");
+        self.switch_caching(topic, Some(mode));
         Ok(())
     }
 
-    fn switch_caching(&self, topic: TopicId, is_marked: bool) {
+    fn switch_caching(&self, topic: TopicId, marked: Option<CachingMode>) {
         for mut hosted in self
             .image
             .keys_of(topic)
             .filter_map(|key| self.partitions.get_mut(key))
         {
-            hosted.set_marked(is_marked);
+            hosted.set_marked(marked);
         }
     }
 }
 
 /// Begins to write marks, and to report the logs that the controller waits for after a crash. Call
-/// this once the cluster has accepted this start.
-pub fn begin_caching(replicas: &ReplicaParts, messenger: &Messenger, data_dir: &Path) {
-    replicas.marks.begin(data_dir);
+/// this once the controller knows of the marks of earlier starts, and has accepted this start.
+pub fn begin_caching(replicas: &ReplicaParts, messenger: &Messenger, config: &Config) {
+    replicas.marks.begin(config, messenger);
     replicas.log_reports.report_awaited_logs(messenger);
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_name_of_a_mark_never_changes() {
-        let topic = TopicId([1; 16]);
-        let name = "01010101010101010101010101010101-7";
-        assert_eq!(file_name(topic, 7), name);
-        assert_eq!(topic_of(name), Some(topic));
-        assert_eq!(topic_of("read-me"), None);
-    }
 }

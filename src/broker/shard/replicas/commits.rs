@@ -111,8 +111,8 @@ impl HostedPartition {
         let before = self.ends();
         self.partition.durable(end);
         let end = match self.caching() {
-            Caching::On => self.partition.accepted_end(),
-            Caching::Off | Caching::Unmarked => self.partition.durable_end(),
+            Caching::On(_) => self.partition.accepted_end(),
+            Caching::Off | Caching::Unmarked(_) => self.partition.durable_end(),
         };
         let committed = match &self.replicas {
             ReplicaRole::None => Some(end),
@@ -133,7 +133,7 @@ impl HostedPartition {
     /// Whether a follower need not report a sync up to `end`, because it reported those batches
     /// when it cached them. Always `false` while a new log start may be waiting for that sync.
     pub(crate) fn has_reported(&self, end: Offset) -> bool {
-        self.caching() == Caching::On
+        self.caching().is_on()
             && self.partition.accepted_end() >= end
             && matches!(&self.replicas, ReplicaRole::Followed(followed) if followed.leader.log_start <= self.partition.log_start())
     }

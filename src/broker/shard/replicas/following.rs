@@ -18,13 +18,13 @@ use streambus_rules::partition::life::{
     Divergence, FetchAction, FetchStep, ReplicaState, SentBatches, Truncation,
 };
 use streambus_rules::partition::{Overlap, first_foreign};
-use streambus_shards::{Buf, now, sleep, spawn, yield_if_needed};
+use streambus_shards::{Buf, sleep, spawn, yield_if_needed};
 use streambus_storage::{AppendError, Lane};
 use streambus_telemetry::CoreMetrics;
 
 use super::{
-    Caching, Comparison, Content, LogCuts, OFFSET_MAX, Outbox, Positions, ReplicaRole,
-    ReplicateAck, ReplicateRequest, SecondLogs, SideLog, Source,
+    Comparison, Content, LogCuts, OFFSET_MAX, Outbox, Positions, ReplicaRole, ReplicateAck,
+    ReplicateRequest, SecondLogs, SideLog, Source,
 };
 use crate::hosted::{HostedPartition, Partitions};
 use crate::image::CoreImage;
@@ -557,8 +557,8 @@ impl FollowerSide {
             hosted.partition.log_end(),
             "{key} ends elsewhere in its lane"
         );
-        if hosted.caching() == Caching::On {
-            hosted.partition.cache(end, batch, now().since_start());
+        if hosted.caching().is_on() {
+            hosted.cache_newest(key, end, batch.header().leader_epoch, batch);
             if hosted.partition.accepted_end() > end {
                 hosted.tell_replicas(key);
             }

@@ -13,17 +13,20 @@
 //! | `following` | a follower compares its log with the leader's, and appends batches |
 //! | `cuts`, `second_logs`, `mirrors` | a log is truncated, or replaced by a new copy |
 //! | `checks`, `awaited_logs` | logs are compared before one of them leads |
-//! | `holes`, `damage`, `cache_marks` | what a log may have lost: by a repair, by corruption, or with `write.caching` |
+//! | `holes`, `damage`, `left_marks` | what a log may have lost: by a repair, by corruption, or with `write.caching` |
+//! | `cache_marks`, `crash_buffers` | what a replica needs before it acknowledges unsynced batches |
 
 mod awaited_logs;
 mod cache_marks;
 mod checks;
 mod commits;
+mod crash_buffers;
 mod cuts;
 mod damage;
 mod following;
 mod holes;
 mod leading;
+mod left_marks;
 mod messages;
 mod mirrors;
 mod outbox;
@@ -33,7 +36,6 @@ mod sources;
 use streambus_rules::partition::life::AssignedRole;
 
 pub(super) use awaited_logs::LogReporter;
-pub use cache_marks::LeftMarks;
 pub use cache_marks::begin_caching;
 pub(super) use cache_marks::{CacheMarks, Caching};
 pub(super) use checks::LogChecks;
@@ -45,6 +47,7 @@ pub use holes::recopy_holes;
 pub use leading::catch_up;
 pub use leading::{FollowingNode, NextRequest};
 pub(super) use leading::{LeaderReplicas, LeaderSide};
+pub use left_marks::LeftMarks;
 pub use messages::{CommittedLog, Comparison, Content, Positions, ReplicateAck, ReplicateRequest};
 pub(super) use mirrors::HostedMirror;
 pub use outbox::Outbox;

@@ -3,6 +3,8 @@
 use std::cell::RefMut;
 
 use super::*;
+use streambus_settings::caching::CachingMode;
+
 use crate::replicas::{Caching, Holes};
 use streambus_rules::partition::life::{AssignedRole, Truncation};
 
@@ -54,8 +56,8 @@ fn a_mark_alone_does_not_turn_caching_on() {
     on_a_core(|shard| async move {
         let key = led_partition(&shard);
         let mut hosted = shard.partitions.get_mut(key).unwrap();
-        for is_marked in [true, false] {
-            hosted.set_marked(is_marked);
+        for marked in [Some(CachingMode::Local), None] {
+            hosted.set_marked(marked);
             assert_eq!(hosted.caching(), Caching::Off);
         }
     });
