@@ -2,6 +2,7 @@
 
 mod acls;
 mod clients;
+mod cluster;
 mod groups;
 mod health;
 mod mirrors;
@@ -17,6 +18,7 @@ mod transactions;
 
 pub use acls::{AclOperation, AclRule, Explanation, PatternType, Permission, ResourceType};
 pub use clients::{ClientQuotas, EntityName, Mechanism, User};
+pub use cluster::ClusterSummary;
 pub use groups::{GroupDetails, GroupOffset, GroupSummary, MovedOffset};
 pub use health::ClusterHealth;
 pub use mirrors::{Mirror, MirrorSwitch};

@@ -9,9 +9,8 @@ use streambus_client::blocking::Client;
 use streambus_operations::health::HealthReport;
 use streambus_operations::nodes::Node;
 use streambus_operations::rebalance::RebalancePlan;
-use streambus_operations::results::{ClusterHealth, NodeVersions, Rebalance};
-use streambus_operations::upgrade::ClusterVersions;
-use streambus_operations::{nodes, upgrade};
+use streambus_operations::results::{ClusterHealth, ClusterSummary, NodeVersions, Rebalance};
+use streambus_operations::upgrade::{self, ClusterVersions};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::principal::Principal;
 use utoipa::ToSchema;
@@ -81,38 +80,20 @@ async fn whoami(session: Session, headers: HeaderMap) -> Response {
     session.run(work).await
 }
 
-#[derive(Serialize, ToSchema)]
-struct Cluster {
-    #[serde(rename = "cluster_id")]
-    id: String,
-    /// The node that decides. Null while there is none.
-    controller: Option<i32>,
-    /// The node that answers.
-    this_node: i32,
-    /// The number of nodes, running or not.
-    nodes: usize,
-    /// The release of the node that answers.
-    release: &'static str,
-    /// The cluster version, which decides the formats.
-    version: Option<i16>,
-}
-
 /// The cluster's id, controller and version.
-#[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = Cluster)))]
+#[utoipa::path(get, path = "/cluster", tag = "cluster", responses((status = 200, body = ClusterSummary)))]
 async fn get_cluster(session: Session) -> Response {
     let work = |client: &mut Client, _: &Session| {
         let nodes = Node::all(client)?;
         let this_node = rights::this_node(client)?;
-        let controller = nodes::controller(&nodes);
         let own = Node::among(&nodes, this_node).ok();
-        Ok(Cluster {
-            id: client.router().cluster_id().unwrap_or_default().to_owned(),
-            controller: controller.map(|node| node.number),
-            this_node,
-            nodes: nodes.len(),
-            release: env!("CARGO_PKG_VERSION"),
-            version: own.and_then(|own| versions(client, std::slice::from_ref(own)).finalized()),
-        })
+        let cluster_id = client.router().cluster_id().unwrap_or_default();
+        let mut summary = ClusterSummary::of(cluster_id, Some(&nodes));
+        summary.this_node = Some(this_node);
+        summary.release = Some(env!("CARGO_PKG_VERSION"));
+        summary.version =
+            own.and_then(|own| versions(client, std::slice::from_ref(own)).finalized());
+        Ok(summary)
     };
     session.run(work).await
 }

@@ -3,6 +3,8 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 use streambus_client::blocking::ClusterDescription;
+use streambus_operations::nodes::Node;
+use streambus_operations::results::ClusterSummary;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
@@ -24,10 +26,16 @@ pub(super) struct Info {
 
 impl Info {
     pub(super) fn run(&self) -> Result<(), CliError> {
-        let described = connect(&self.bootstrap)?.describe_cluster()?;
+        let mut client = connect(&self.bootstrap)?;
+        let described = client.describe_cluster()?;
         let text = match self.format {
             Format::Text => to_text(&described),
-            Format::Json => to_json(&described),
+            Format::Json => {
+                // Every user may list the brokers. The quorum needs a right, and an older Kafka
+                // has none.
+                let nodes = client.impatiently(Node::all).ok();
+                to_json(&described, nodes.as_deref())
+            }
         };
         print(&text).map(drop).map_err(CliError::Output)
     }
@@ -60,8 +68,8 @@ fn to_text(cluster: &ClusterDescription) -> String {
 
 #[derive(Serialize)]
 struct InfoOutput<'a> {
-    cluster_id: &'a str,
-    controller: Option<i32>,
+    #[serde(flatten)]
+    cluster: ClusterSummary,
     brokers: Vec<ListedBroker<'a>>,
 }
 
@@ -71,18 +79,20 @@ struct ListedBroker<'a> {
     host: &'a str,
     port: u16,
     rack: Option<&'a str>,
+    /// Whether Kafka's protocol names this broker as the controller.
+    controller: bool,
 }
 
-fn to_json(cluster: &ClusterDescription) -> String {
+fn to_json(cluster: &ClusterDescription, nodes: Option<&[Node]>) -> String {
     let brokers = cluster.brokers.iter().map(|broker| ListedBroker {
         id: broker.id.0,
         host: &broker.host,
         port: broker.port,
         rack: broker.rack.as_deref(),
+        controller: Some(broker.id) == cluster.controller,
     });
     json::line(&InfoOutput {
-        cluster_id: &cluster.id,
-        controller: cluster.controller.map(|id| id.0),
+        cluster: ClusterSummary::of(&cluster.id, nodes),
         brokers: brokers.collect(),
     })
 }
@@ -90,6 +100,7 @@ fn to_json(cluster: &ClusterDescription) -> String {
 #[cfg(test)]
 mod tests {
     use streambus_client::router::Broker;
+    use streambus_operations::nodes::Role;
     use streambus_proto::ids::BrokerId;
 
     use super::*;
@@ -116,11 +127,19 @@ mod tests {
             "cluster c1\nBROKER  ADDRESS          RACK  ROLE\n0       127.0.0.1:10092  -\n\
              1       127.0.0.1:10092  a     controller\n"
         );
+        let node = Node {
+            number: 0,
+            ids: BrokerId(0)..BrokerId(1_000),
+            brokers: cluster().brokers,
+            role: Role::Controller,
+        };
         assert_eq!(
-            to_json(&cluster()),
-            "{\"brokers\":[{\"host\":\"127.0.0.1\",\"id\":0,\"port\":10092,\"rack\":null},\
-             {\"host\":\"127.0.0.1\",\"id\":1,\"port\":10092,\"rack\":\"a\"}],\
-             \"cluster_id\":\"c1\",\"controller\":1}\n"
+            to_json(&cluster(), Some(&[node])),
+            "{\"brokers\":[\
+             {\"controller\":false,\"host\":\"127.0.0.1\",\"id\":0,\"port\":10092,\"rack\":null},\
+             {\"controller\":true,\"host\":\"127.0.0.1\",\"id\":1,\"port\":10092,\"rack\":\"a\"}],\
+             \"cluster_id\":\"c1\",\"controller\":0,\"nodes\":1,\"release\":null,\
+             \"this_node\":null,\"version\":null}\n"
         );
     }
 }

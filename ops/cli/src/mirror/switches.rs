@@ -9,8 +9,8 @@ use serde::Serialize;
 use streambus_client::blocking::Client;
 use streambus_mirror::{
     Failback, Failover, JobKind, JobProgress, JobRequest, JobState, JobStatus, LinkSettings,
-    LinkSpec, LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, TopicVerdict, begin_job,
-    describe, job_status, promotion, settings_of, unfreeze,
+    LinkSpec, LinkState, MirrorError, PartitionSwitch, SwitchReport, Tail, begin_job, describe,
+    job_status, promotion, settings_of, unfreeze,
 };
 use streambus_operations::preview::Preview;
 use streambus_operations::record_json::to_json;
@@ -244,8 +244,9 @@ fn succeeded(job: &JobStatus) -> Result<(), CliError> {
 
 #[derive(Serialize)]
 struct VerifyOutput<'a> {
+    #[serde(flatten)]
+    job: &'a JobStatus,
     equal: bool,
-    topics: &'a [TopicVerdict],
 }
 
 impl VerifyLink {
@@ -278,8 +279,8 @@ impl VerifyLink {
                 &rows.collect::<Vec<_>>(),
             ),
             Format::Json => json::line(&VerifyOutput {
+                job: &job,
                 equal: job.state == JobState::Done,
-                topics: &job.topics,
             }),
         })?;
         job.topics.iter().for_each(|topic| tell(&topic.notes, &[]));

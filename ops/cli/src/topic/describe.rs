@@ -332,6 +332,11 @@ fn to_row(details: &PartitionDetails) -> Vec<String> {
     ]
 }
 
+/// `None` if the size of a partition is unknown.
+fn total_bytes(partitions: &[PartitionDetails]) -> Option<u64> {
+    partitions.iter().map(|details| details.size_bytes).sum()
+}
+
 fn to_text(
     topic: &Topic,
     partitions: &[PartitionDetails],
@@ -355,16 +360,12 @@ fn to_text(
         "LATEST",
         size,
     ];
-    let total = partitions
-        .iter()
-        .map(|partition| partition.size_bytes)
-        .sum::<Option<u64>>();
     let summary = format!(
         "topic {}  id {}  {}  {}{of_tier}\n",
         topic.name,
         topic.id,
         count(partitions.len() as u64, "partition"),
-        total.map_or_else(|| "size unknown".to_owned(), bytes),
+        total_bytes(partitions).map_or_else(|| "size unknown".to_owned(), bytes),
     );
     let rows: Vec<_> = partitions.iter().map(to_row).collect();
     let set: Vec<_> = configs
@@ -390,9 +391,9 @@ fn to_text(
 /// Joins what the REST API has in three routes: the topic, its partitions and its settings.
 #[derive(Serialize)]
 struct DescribedTopic<'a> {
-    name: &'a str,
-    id: String,
-    internal: bool,
+    #[serde(flatten)]
+    summary: TopicSummary,
+    /// Replaces the summary's count, because [`json::line`] keeps the later of two equal keys.
     partitions: Vec<PartitionView>,
     settings: Vec<results::Setting>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -415,6 +416,8 @@ fn to_json(
     gaps: &[Gap],
     write_caching_note: Option<String>,
 ) -> String {
+    let mut summary = TopicSummary::of(topic);
+    summary.size_bytes = total_bytes(partitions).map(u64::cast_signed);
     let partitions = partitions.iter().map(|details| {
         let mut view = PartitionView::of(&details.partition, &[]);
         view.start_offset = details.earliest.map(Int64);
@@ -428,9 +431,7 @@ fn to_json(
         setting
     });
     json::line(&DescribedTopic {
-        name: &topic.name,
-        id: topic.id.to_string(),
-        internal: topic.is_internal,
+        summary,
         partitions: partitions.collect(),
         settings: settings.collect(),
         write_caching_note,
@@ -532,6 +533,9 @@ mod tests {
             None,
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
+        assert_eq!(value["name"], "orders");
+        assert_eq!(value["replication_factor"], 2);
+        assert_eq!(value["size_bytes"], 1_536);
         assert_eq!(value["partitions"][0]["leader_epoch"], 4);
         let follower = &value["partitions"][0]["replicas"][1];
         assert_eq!(follower["broker"], 2);
