@@ -58,16 +58,11 @@ pub(crate) fn batch(bytes: usize) -> Vec<u8> {
     of(&value[too_much..])
 }
 
-/// Bytes that no disk takes for less than they are (xorshift64).
+/// Bytes that no disk takes for less than they are.
 pub(crate) fn noise(bytes: usize) -> Vec<u8> {
-    let mut state = 0x9e37_79b9_7f4a_7c15_u64;
-    let words = std::iter::repeat_with(|| {
-        state ^= state << 13;
-        state ^= state >> 7;
-        state ^= state << 17;
-        state.to_le_bytes()
-    });
-    words.flatten().take(bytes).collect()
+    let mut noise = vec![0; bytes];
+    fastrand::Rng::with_seed(1).fill(&mut noise);
+    noise
 }
 
 /// The middle of several, with the least and the most.

@@ -397,10 +397,11 @@ mod tests {
     #[test]
     fn any_password_survives_both_layers_of_escapes() {
         let letters: Vec<char> = "a =;:#'\"\\uü😀".chars().collect();
-        for seed in 0_usize..3_000 {
-            let pick =
-                |at: usize| letters[((seed * at).wrapping_mul(0x9e37_79b9) >> 9) % letters.len()];
-            let password: String = (1..2 + seed % 9).map(pick).collect();
+        for seed in 0..3_000 {
+            let mut random = fastrand::Rng::with_seed(seed);
+            let length = random.usize(1..10);
+            let pick = |_| letters[random.usize(..letters.len())];
+            let password: String = (0..length).map(pick).collect();
             let quoted = password
                 .replace('\\', r"\\")
                 .replace('"', "\\\"")
