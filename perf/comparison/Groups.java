@@ -1,7 +1,6 @@
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.Collection;
-import java.util.Collections;
 import java.util.HashMap;
 import java.util.HashSet;
 import java.util.List;
@@ -10,7 +9,6 @@ import java.util.Scanner;
 import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.Executors;
-import java.util.concurrent.Future;
 import java.util.concurrent.atomic.AtomicLong;
 import java.util.stream.IntStream;
 import org.apache.kafka.clients.admin.Admin;
@@ -67,7 +65,6 @@ public final class Groups {
     private List<Number> run(Scanner words) throws Exception {
         String verb = words.next();
         return switch (verb) {
-            case "transactions" -> transactions(words.nextDouble(), words.nextInt());
             case "produce" -> produce(words.nextDouble(), words.next());
             case "commits" -> commits(words.nextDouble());
             case "grow" -> grow(words.next(), words.nextInt(), words.nextInt(), words.nextLong());
@@ -120,29 +117,6 @@ public final class Groups {
         var config = new HashMap<>(more);
         config.putAll(Map.of("bootstrap.servers", bootstrap, "group.id", group));
         return new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
-    }
-
-    /** Commits a second, and the median and 99th percentile of a transaction in milliseconds. */
-    private List<Number> transactions(double seconds, int records) throws Exception {
-        createTopic(1);
-        var took = new ArrayList<Double>();
-        try (var producer = producer(true, 0)) {
-            double start = now();
-            for (double begin = start; begin < start + seconds; begin = now()) {
-                producer.beginTransaction();
-                Future<?> last = null;
-                for (int record = 0; record < records; record++) {
-                    last = producer.send(new ProducerRecord<>(name, new byte[100]));
-                }
-                // Without this, the client now and then sends EndTxn before its last Produce.
-                last.get();
-                producer.commitTransaction();
-                took.add(1e3 * (now() - begin));
-            }
-            double rate = took.size() / (now() - start);
-            Collections.sort(took);
-            return List.of(rate, took.get(took.size() / 2), took.get(took.size() * 99 / 100));
-        }
     }
 
     /** MB/s of acknowledged 1 KiB records. Every 100 ms comes a "commit", a "flush" or "nothing". */

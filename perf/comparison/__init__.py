@@ -1,1 +1,1 @@
-"""What perf/cluster, perf/groups and perf/scale share."""
+"""What perf/groups and perf/scale share."""

@@ -1,7 +1,6 @@
 """The brokers, each a process with a directory of its own, on ports of this run."""
 
 import collections
-import concurrent.futures
 import contextlib
 import os
 import pathlib
@@ -28,16 +27,10 @@ OurBroker = collections.namedtuple("OurBroker", "name bootstrap admin pid")
 
 
 class Broker:
-    """A running node of Kafka."""
+    """A node of Kafka that accepts connections."""
 
     def __init__(self, name, command, home, port):
         self.name, self.bootstrap, self.log = name, f"127.0.0.1:{port}", home / "log"
-        self._started_with = command, home, port
-        self.start()
-
-    def start(self):
-        """Starts it, also after a stop, and waits until it accepts connections."""
-        command, home, port = self._started_with
         with open(self.log, "wb") as log:
             # A session of its own: Ctrl-C reaches it once, by us.
             self.process = subprocess.Popen([str(word) for word in command], cwd=home, stdin=subprocess.DEVNULL,
@@ -74,9 +67,8 @@ def metric(broker, name):
         return sum(float(line.split()[-1]) for line in answer.read().decode().splitlines() if line.startswith(name))
 
 
-def kafka(jars, home, port, ports=()):
-    """One KRaft node that is broker and controller, with the defaults of its quick start.
-    In a cluster, `ports` has the port of every node."""
+def kafka(jars, home, port):
+    """One KRaft node that is broker and controller, with the defaults of its quick start."""
     settings = {
         "process.roles": "broker,controller", "node.id": 1,
         "controller.quorum.bootstrap.servers": f"127.0.0.1:{port + 1}",
@@ -88,18 +80,13 @@ def kafka(jars, home, port, ports=()):
         "transaction.state.log.replication.factor": 1, "transaction.state.log.min.isr": 1,
         "share.coordinator.state.topic.replication.factor": 1, "share.coordinator.state.topic.min.isr": 1,
     }
-    if ports:
-        del settings["controller.quorum.bootstrap.servers"]
-        settings["node.id"] = ports.index(port)
-        settings["controller.quorum.voters"] = ",".join(f"{node}@127.0.0.1:{at + 1}" for node, at in enumerate(ports))
     properties = home / "server.properties"
     properties.write_text("".join(f"{key}={value}\n" for key, value in settings.items()), encoding="utf-8")
     quiet = home / "log4j2.properties"
     quiet.write_text("rootLogger.level=WARN\nrootLogger.appenderRef.out.ref=out\nappender.out.type=Console\n"
                      "appender.out.name=out\nappender.out.layout.type=PatternLayout\n", encoding="utf-8")
     java = ["java", "-cp", f"{jars}/*", f"-Dlog4j2.configurationFile={quiet}"]
-    format_it = [*java, "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER, "-c", properties]
-    format_it += [] if ports else ["--standalone"]
+    format_it = [*java, "kafka.tools.StorageTool", "format", "-t", KAFKA_CLUSTER, "-c", properties, "--standalone"]
     done = subprocess.run(format_it, capture_output=True, text=True, timeout=READY_S, check=False)
     if done.returncode != 0:
         raise SystemExit(f"Kafka's storage was not formatted: {(done.stdout + done.stderr)[-600:]}")
@@ -107,24 +94,6 @@ def kafka(jars, home, port, ports=()):
     tuned = ["-Xms1G", "-Xmx1G", "-server", "-XX:+UseG1GC", "-XX:MaxGCPauseMillis=20",
              "-XX:InitiatingHeapOccupancyPercent=35", "-XX:+ExplicitGCInvokesConcurrent"]
     return Broker(SHIPPED, [*java, *tuned, "kafka.Kafka", properties], home, port)
-
-
-@contextlib.contextmanager
-def kafka_cluster(jars, directory):
-    """Three nodes of Kafka as shipped. They start at once, because none listens without a majority."""
-    ports, starts = [], []
-    for node in range(3):
-        ports.append(free_ports(KAFKA_PORTS))
-        (directory / f"kafka-{node}").mkdir()
-    try:
-        with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
-            starts = [pool.submit(kafka, jars, directory / f"kafka-{node}", port, ports)
-                      for node, port in enumerate(ports)]
-        yield [start.result() for start in starts]
-    finally:
-        for node in [start.result() for start in starts if not start.exception()]:
-            node.process.kill()
-            node.process.wait()
 
 
 @contextlib.contextmanager

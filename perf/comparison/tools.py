@@ -1,6 +1,6 @@
-"""What a comparison is made with: librdkafka's own load tool, our small client, Kafka's jars. Built once
-into target/perf."""
+"""librdkafka's own load tool, and Kafka's jars. Both are built or fetched once, below target/."""
 
+import functools
 import pathlib
 import subprocess
 
@@ -9,14 +9,6 @@ HERE = ROOT / "perf" / "comparison"
 WORK = ROOT / "target" / "perf"
 # Fetching and compiling for the first time, on a slow line and two cores.
 BUILD_TIMEOUT_S = 1_200
-
-
-class Kit:
-    """Paths of the tools."""
-
-    def __init__(self, librdkafka, client):
-        self.rdkafka_performance = librdkafka / "examples" / "rdkafka_performance"
-        self.client = client
 
 
 def run(command, **how):
@@ -28,19 +20,11 @@ def run(command, **how):
     return done.stdout
 
 
-def prepare():
-    """Builds what is missing."""
+@functools.cache
+def rdkafka_performance():
+    """The path of librdkafka's load tool. The first call builds it."""
     librdkafka = pathlib.Path(run([ROOT / "tests" / "clients" / "librdkafka-build"]).splitlines()[-1])
-    WORK.mkdir(parents=True, exist_ok=True)
-    headers = WORK / "include" / "librdkafka"
-    headers.parent.mkdir(exist_ok=True)
-    headers.unlink(missing_ok=True)
-    headers.symlink_to(librdkafka / "src")
-    client, source = WORK / "client", HERE / "client.c"
-    if not client.exists() or client.stat().st_mtime < source.stat().st_mtime:
-        run(["gcc", "-std=c23", "-O2", "-Wall", f"-I{headers.parent}", source, "-o", client,
-             f"-L{librdkafka / 'src'}", f"-Wl,-rpath,{librdkafka / 'src'}", "-lrdkafka"])
-    return Kit(librdkafka, client)
+    return librdkafka / "examples" / "rdkafka_performance"
 
 
 def kafka_jars():
