@@ -3,9 +3,9 @@
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
 
-use serde_json::Value;
 use streambus_client::blocking::Client;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::record_json::DecodedRecord;
 use streambus_proto::records::Record;
 use streambus_schemas::{Framed, KEY_HEADER, Schema, SchemaId, VALUE_HEADER};
 use streambus_terminal::output::count;
@@ -20,30 +20,6 @@ const CACHED_MAX: usize = 10_000;
 const MISSING_FOR: Duration = Duration::from_secs(1);
 /// The most records that get a warning of their own.
 const WARNINGS_MAX: u64 = 10;
-
-/// The JSON of a record's key and value. `None` leaves one as it is.
-#[derive(Default)]
-pub(super) struct DecodedRecord {
-    pub(super) key: Option<String>,
-    pub(super) value: Option<String>,
-}
-
-impl DecodedRecord {
-    /// The text of `object`, with the decoded parts in place of its members. They go in as text,
-    /// which keeps the order of their fields and all digits of their numbers.
-    pub(super) fn spliced(&self, mut object: Value) -> String {
-        let mut members = String::new();
-        for (name, json) in [("key", &self.key), ("value", &self.value)] {
-            if let (Some(json), Some(object)) = (json, object.as_object_mut()) {
-                object.remove(name);
-                members.extend([",\"", name, "\":", json]);
-            }
-        }
-        let mut text = object.to_string();
-        text.insert_str(text.len() - 1, &members);
-        text
-    }
-}
 
 /// What the subjects of a context begin with. Those of the default context have no prefix.
 pub(super) fn prefix_of(context: &str) -> String {

@@ -36,6 +36,8 @@ use crate::{CliError, gaps};
 
 /// After this time without progress, the leaders are asked whether they are still there.
 const STALL_MAX: Duration = Duration::from_secs(3);
+/// What one write to the output takes: as much as a pipe holds. Each fetch ends with a flush.
+const OUTPUT_BYTES: usize = 64 << 10;
 
 /// Read records up to the current end. With --count or --follow, continue with new records.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -173,7 +175,7 @@ impl Consume {
         let margin = self.margin.map(Age::duration);
         let range = &RecordRange::new(&self.from.first, self.until(), margin, self.allow_deleted)?;
         let share = self.share_membership()?;
-        let buffer_bytes = share.as_ref().map_or(8 << 10, |_| SPOOL_BYTES);
+        let buffer_bytes = share.as_ref().map_or(OUTPUT_BYTES, |_| SPOOL_BYTES);
         let client = &mut connect(&self.bootstrap)?;
         let mut names: Vec<&str> = self
             .more

@@ -97,8 +97,8 @@ impl Pattern {
         record: &Record<'_>,
     ) -> io::Result<()> {
         self.0.iter().try_for_each(|piece| match piece {
-            Piece::Literal(literal) => write!(out, "{literal}"),
-            Piece::Topic => write!(out, "{}", partition.topic),
+            Piece::Literal(literal) => out.write_all(literal.encode_utf8(&mut [0; 4]).as_bytes()),
+            Piece::Topic => out.write_all(partition.topic.as_bytes()),
             Piece::Partition => write!(out, "{}", partition.index),
             Piece::Offset => write!(out, "{}", record.offset.0),
             Piece::Timestamp => write!(out, "{}", record.timestamp),

@@ -6,11 +6,11 @@ use std::io::{self, Write};
 use streambus_client::blocking::Offsets;
 use streambus_client::partition::TopicPartition;
 use streambus_operations::range::TimeFilter;
-use streambus_operations::record_json::to_json;
+use streambus_operations::record_json::{DecodedRecord, write_line};
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
 
-use super::codecs::{DecodedRecord, RecordDecoder};
+use super::codecs::RecordDecoder;
 use super::layout::Layout;
 use crate::CliError;
 
@@ -18,6 +18,8 @@ use crate::CliError;
 pub(super) struct Printer<'c, W> {
     out: W,
     format: Layout,
+    /// The JSON of one record. Each record reuses its memory.
+    line: Vec<u8>,
     key_separator: Option<&'c str>,
     pub(super) left: Option<u64>,
     /// Records from these offsets on are not printed. Absent if the output has no end.
@@ -37,6 +39,7 @@ impl<'c, W: Write> Printer<'c, W> {
         Printer {
             out,
             format,
+            line: Vec::new(),
             key_separator,
             left: None,
             ends: Offsets::new(),
@@ -86,7 +89,11 @@ impl<'c, W: Write> Printer<'c, W> {
         };
         let written = match &self.format {
             Layout::Text => self.write_text(&shown),
-            Layout::Json => writeln!(self.out, "{}", decoded.spliced(to_json(partition, &shown))),
+            Layout::Json => {
+                self.line.clear();
+                write_line(partition, record, &decoded, &mut self.line);
+                self.out.write_all(&self.line)
+            }
             Layout::Pattern(pattern) => pattern.write(&mut self.out, partition, &shown),
         };
         written.map_err(CliError::Output)
