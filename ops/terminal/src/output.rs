@@ -1,9 +1,10 @@
 //! Formats and prints results.
 
+use std::borrow::Cow;
 use std::io::{self, IsTerminal, Write};
 
 use argh::FromArgValue;
-use console::{Alignment, measure_text_width, pad_str};
+use console::measure_text_width;
 pub use streambus_settings::units::{bytes, count};
 
 /// The format of a command's output.
@@ -37,25 +38,41 @@ pub fn table(heads: &[&str], rows: &[Vec<String>]) -> String {
         let cells = rows
             .iter()
             .filter_map(|row| row.get(column))
-            .map(|cell| measure_text_width(cell));
+            .map(|cell| text_width(cell));
         cells
-            .chain(heads.get(column).map(|head| measure_text_width(head)))
+            .chain(heads.get(column).map(|head| text_width(head)))
             .max()
             .unwrap_or(0)
     };
     let widths: Vec<usize> = (0..heads.len()).map(width).collect();
-    let line = |cells: &mut dyn Iterator<Item = &str>| {
-        let padded: Vec<_> = cells
-            .zip(&widths)
-            .map(|(cell, width)| pad_str(cell, *width, Alignment::Left, None))
-            .collect();
-        format!("{}\n", padded.join("  ").trim_end())
-    };
-    let mut out = line(&mut heads.iter().copied());
-    for row in rows {
-        out.push_str(&line(&mut row.iter().map(String::as_str)));
+    let mut out = String::new();
+    push_row(heads.iter().copied().zip(widths.iter().copied()), &mut out);
+    for row in &rows {
+        let cells = row.iter().map(String::as_str);
+        push_row(cells.zip(widths.iter().copied()), &mut out);
     }
     out
+}
+
+/// Appends a line of a table. Each cell is a [`plain`] text, and the width of its column.
+pub fn push_row<'a>(cells: impl Iterator<Item = (&'a str, usize)>, out: &mut String) {
+    let start = out.len();
+    for (text, width) in cells {
+        out.push_str(text);
+        let spaces = width.saturating_sub(text_width(text)) + 2;
+        out.extend(std::iter::repeat_n(' ', spaces));
+    }
+    out.truncate(start + out[start..].trim_end().len());
+    out.push('\n');
+}
+
+/// The columns that a [`plain`] text takes on the screen.
+pub fn text_width(text: &str) -> usize {
+    if text.is_ascii() {
+        text.len()
+    } else {
+        measure_text_width(text)
+    }
 }
 
 /// Formats the facts about one thing as a line. Each is [`plain`].
@@ -71,26 +88,36 @@ fn is_active(letter: char) -> bool {
 /// Whole lines for a terminal, whoever has written them. The escapes are those of JSON, so that
 /// JSON keeps its meaning.
 pub fn inert(lines: &str) -> String {
-    let shown = |letter: char| {
+    let mut shown = String::with_capacity(lines.len());
+    for letter in lines.replace("\r\n", "\n").chars() {
         if is_active(letter) && !matches!(letter, '\n' | '\t') {
-            format!("\\u{:04x}", u32::from(letter))
+            shown.extend(["\\u", &format!("{:04x}", u32::from(letter))]);
         } else {
-            letter.to_string()
+            shown.push(letter);
         }
-    };
-    lines.replace("\r\n", "\n").chars().map(shown).collect()
+    }
+    shown
 }
 
 /// A client's text for a terminal: control characters are written as escapes.
 pub fn plain(text: &str) -> String {
-    let shown = |letter: char| {
+    escaped(text.into()).into_owned()
+}
+
+/// As [`plain`], without a copy of a text that has nothing to escape.
+pub fn escaped(text: Cow<'_, str>) -> Cow<'_, str> {
+    if !text.contains(is_active) {
+        return text;
+    }
+    let mut shown = String::with_capacity(text.len());
+    for letter in text.chars() {
         if is_active(letter) {
-            letter.escape_default().to_string()
+            shown.extend(letter.escape_default());
         } else {
-            letter.to_string()
+            shown.push(letter);
         }
-    };
-    text.chars().map(shown).collect()
+    }
+    shown.into()
 }
 
 /// Writes to standard output. Returns `false` if the reader has closed it, as `| head` does. A
