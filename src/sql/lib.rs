@@ -44,4 +44,4 @@ pub use task::{
     Destination, Emitted, NameError, NameSurvey, Output, Probe, Record, RecordTimes, Task,
     TaskConfig, TaskStatus, TimeHold, TypedRow,
 };
-pub use work::ROW_BYTES_MAX;
+pub use work::{ROW_BYTES_MAX, Step};

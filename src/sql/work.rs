@@ -29,16 +29,18 @@ thread_local! {
 
 /// The work of one call. It ends between two rows.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Step(usize);
+pub struct Step(usize);
 
 impl Step {
+    /// Starts to count the work of this thread.
     #[inline]
-    pub(crate) fn begin() -> Step {
+    pub fn begin() -> Step {
         Step(DONE.get())
     }
 
+    /// Whether the thread has since done the work of a step: 64 small rows, or fewer large ones.
     #[inline]
-    pub(crate) fn is_over(self) -> bool {
+    pub fn is_over(self) -> bool {
         DONE.get().wrapping_sub(self.0) >= STEP_BYTES
     }
 }

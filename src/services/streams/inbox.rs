@@ -8,13 +8,14 @@ use streambus_proto::records::Record;
 
 type Place = Range<usize>;
 
-/// It frees its memory whenever it becomes empty.
+/// It frees its memory whenever it becomes empty, unless it should [keep it](Inbox::keep_memory).
 #[derive(Default)]
 pub(crate) struct Inbox {
     bytes: Vec<u8>,
     partitions: Vec<TopicPartition>,
     headers: Vec<(Place, Option<Place>)>,
     records: VecDeque<WaitingRecord>,
+    keeps_memory: bool,
 }
 
 struct WaitingRecord {
@@ -27,6 +28,12 @@ struct WaitingRecord {
 }
 
 impl Inbox {
+    /// For a process with one query. New memory for each fetch costs a page fault for every 20
+    /// small records. A node must not keep it, because [`Inbox::bytes`] leaves out unused room.
+    pub(crate) fn keep_memory(&mut self) {
+        self.keeps_memory = true;
+    }
+
     pub(crate) fn is_empty(&self) -> bool {
         self.records.is_empty()
     }
@@ -87,7 +94,11 @@ impl Inbox {
         if taken.is_ok() {
             self.records.pop_front();
         }
-        if self.is_empty() {
+        if self.is_empty() && self.keeps_memory {
+            self.bytes.clear();
+            self.partitions.clear();
+            self.headers.clear();
+        } else if self.is_empty() {
             *self = Inbox::default();
         }
         Some(taken)

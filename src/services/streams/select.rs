@@ -15,7 +15,7 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
-use streambus_sql::{Destination, Halt, Local, Output, Plan, Sighting};
+use streambus_sql::{Destination, Halt, Local, Output, Plan, Sighting, Step};
 use streambus_telemetry::now_ms;
 use utoipa::ToSchema;
 
@@ -301,6 +301,7 @@ impl Select {
         asker: &mut Client,
         take: &mut dyn FnMut(&Select, Vec<String>) -> bool,
     ) -> Result<bool> {
+        self.inbox.keep_memory();
         let mut consumer = self.consumer(reader.as_async());
         loop {
             let rows = finish(Box::pin(self.advance(
@@ -354,14 +355,19 @@ impl Select {
         }
         let began = Instant::now();
         let now = now_ms();
+        // A look at the clock after each record would take a good part of a small record's time.
+        let mut step = Step::begin();
         while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
             match (self.step(now), self.inbox.first()) {
+                (Ok(()), _) if !step.is_over() => {}
                 (Ok(()), _) if began.elapsed() >= slice => break,
-                (Ok(()), _) => {}
+                (Ok(()), _) => step = Step::begin(),
                 (Err(Halt::NeedsSchema(id)), Some(record)) => {
                     self.contexts.add(asker, &record.0.topic).await;
                     let schema = reading_schema(asker, &self.plan, record, id).await?;
                     self.engine.add_schema(&record.0.topic, id, schema);
+                    // The task may be on another thread now.
+                    step = Step::begin();
                 }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
             }

@@ -8,6 +8,7 @@
 //! Equal times and bytes of different schemas have one key. How they were written is kept like
 //! distinct values, with the indexes after those of the aggregates. The result shows the least.
 
+use super::Mode;
 use super::keyed::{Keyed, values_of};
 use super::partial::Accumulator;
 use super::shuffle::Parcel;
@@ -29,12 +30,10 @@ impl Keyed<'_> {
             key, time, payload, ..
         } = parcel;
         match grouping {
-            Grouping::Window(_) => self.merge(
-                aggregates,
-                &Shelf::Group.key(&[key, &ordered(time)]),
-                (time, time),
-                payload,
-            ),
+            Grouping::Window(_) => {
+                let key = Shelf::Group.key(&[key, &ordered(time)]);
+                self.merge(aggregates, &key, (time, time), payload)
+            }
             Grouping::Session(_) => {
                 let key = Shelf::Waiting.key(&[key, &ordered(time), &ordered(offset)]);
                 self.store.put(&key, time, payload.to_vec());
@@ -42,15 +41,18 @@ impl Keyed<'_> {
             }
             Grouping::Running => {
                 let key = Shelf::Group.key(&[key]);
-                self.close_before(grouping, aggregates, &key, time)?;
-                let due = self
-                    .plan
-                    .0
-                    .options
-                    .expiry
-                    .map_or(NEVER, |expiry| time + expiry - 1);
+                let mut due = NEVER;
+                if let Some(expiry) = self.plan.0.options.expiry {
+                    self.close_before(grouping, aggregates, &key, time)?;
+                    due = time + expiry - 1;
+                }
+                let entries = self.store.len();
                 self.merge(aggregates, &key, (time, due), payload)?;
-                self.changed.insert(key);
+                // A bounded query emits its changes only at its end. Until then, each group that
+                // the store had before is among them.
+                if self.mode != Mode::Bounded || self.store.len() > entries {
+                    self.changed.insert(key);
+                }
                 Some(())
             }
         }

@@ -3,7 +3,6 @@
 
 use std::collections::BTreeSet;
 
-use super::Output;
 use super::clock::Clock;
 use super::emit::{self, Emitter, Origin};
 use super::join::JoinCursor;
@@ -11,6 +10,7 @@ use super::key_kinds::KeyKinds;
 use super::shuffle::Parcel;
 use super::status::{Culprit, Problem};
 use super::store::{Entry, Key, Shelf, Store};
+use super::{Mode, Output};
 use crate::expr::Leaf;
 use crate::plan::{Grouping, Keep, Operator, Plan, Stage};
 use crate::values::Value;
@@ -22,6 +22,7 @@ use crate::work::{self, Step};
 pub(super) struct Keyed<'a> {
     pub(super) plan: &'a Plan,
     pub(super) stage: &'a Stage,
+    pub(super) mode: Mode,
     pub(super) store: &'a mut Store,
     pub(super) clock: &'a Clock,
     pub(super) key_kinds: &'a KeyKinds,

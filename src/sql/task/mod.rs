@@ -354,6 +354,7 @@ impl Task {
         Keyed {
             plan: &self.plan,
             stage: &self.plan.stages()[self.config.stage],
+            mode: self.mode,
             store: &mut self.store,
             clock: &self.clock,
             key_kinds: &self.key_kinds,
