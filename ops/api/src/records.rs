@@ -11,6 +11,8 @@ mod sql;
 mod tail;
 mod transfer;
 
+use std::fmt::Display;
+
 use axum::http::StatusCode;
 use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
@@ -75,7 +77,7 @@ enum Encoding {
 
 impl Encoding {
     /// Takes base64 with or without padding, in both alphabets.
-    fn decode(self, field: &str, text: &str) -> Result<Vec<u8>, ApiError> {
+    fn decode(self, field: impl Display, text: &str) -> Result<Vec<u8>, ApiError> {
         if self == Encoding::Text {
             return Ok(text.as_bytes().to_vec());
         }

@@ -109,6 +109,9 @@ impl Needle {
 /// Lower case, without the form of sigma that depends on its place in a word, and the second dot
 /// that `İ` leaves.
 fn folded(text: &str) -> String {
+    if text.is_ascii() {
+        return text.to_ascii_lowercase();
+    }
     text.to_lowercase()
         .replace('ς', "σ")
         .replace("i\u{307}", "i")

@@ -261,9 +261,9 @@ fn batches(
     let without_key = TURN.fetch_add(1, Ordering::Relaxed) % count;
     for (place, input) in records.iter().enumerate() {
         let decode = |field: &str, encoding: Encoding, text: &Option<String>| {
-            let field = || format!("the {field} of record {place}");
+            let field = format_args!("the {field} of record {place}");
             text.as_ref()
-                .map(|text| encoding.decode(&field(), text))
+                .map(|text| encoding.decode(field, text))
                 .transpose()
         };
         let mut encode = |field, schema, bytes| {
