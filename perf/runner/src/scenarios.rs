@@ -301,6 +301,21 @@ pub(crate) fn bulk_load() -> Workload {
 }
 
 impl Scenario {
+    /// The scenario of a workload file, whose whole load comes from flags.
+    pub(crate) fn of_file(name: &'static str, has_rate: bool, has_readers: bool) -> Scenario {
+        Scenario {
+            name,
+            about: "the load of a workload file",
+            headline: match (has_rate, has_readers) {
+                (false, _) => PRODUCE_BYTES,
+                (true, false) => PRODUCE_P99,
+                (true, true) => END_TO_END_P99,
+            },
+            shape: |_| (),
+            stress: None,
+        }
+    }
+
     pub(crate) fn needs_tiering(&self) -> bool {
         self.stress == Some(Stress::Tiers) || self.workload().topic.is_tiered
     }

@@ -16,6 +16,10 @@ pub(crate) const MIB: u64 = 1 << 20;
 pub(crate) const GIB: u64 = 1 << 30;
 /// The largest record or batch. Brokers take requests of 100 MiB at most.
 pub(crate) const RECORD_BYTES_MAX: u64 = 32 * MIB;
+pub(crate) const PARTITIONS_MAX: u64 = 100_000;
+/// The most producers, readers, and consumers of one reader. Each has a thread.
+pub(crate) const CLIENTS_MAX: u64 = 500;
+pub(crate) const RATE_MAX: u64 = 1_000_000_000;
 /// How many random keys there are, unless a flag says it.
 pub(crate) const RANDOM_KEYS: u64 = 1_000_000;
 
@@ -263,12 +267,17 @@ impl Workload {
         let replicas = self.topic.replicas.unwrap_or(1);
         let transaction = or_one(produce.transaction_records);
         for (flag, value, least, most) in [
-            ("--partitions", self.topic.partitions.into(), 1, 100_000),
+            (
+                "--partitions",
+                self.topic.partitions.into(),
+                1,
+                PARTITIONS_MAX,
+            ),
             ("--replicas", replicas.into(), 1, 100),
             ("--record-size", records.bytes_max, 1, RECORD_BYTES_MAX),
             ("--record-size", records.bytes_min, 1, records.bytes_max),
-            ("--producers", produce.producers.into(), 0, 500),
-            ("--rate", produce.rate.unwrap_or(1), 1, 1_000_000_000),
+            ("--producers", produce.producers.into(), 0, CLIENTS_MAX),
+            ("--rate", produce.rate.unwrap_or(1), 1, RATE_MAX),
             ("--batch-size", produce.batch_bytes, 1, RECORD_BYTES_MAX),
             ("--batch-records", or_one(produce.batch_records), 1, MIB),
             ("--in-flight", produce.in_flight.into(), 1, 1_000),
@@ -280,8 +289,8 @@ impl Workload {
                 100_000,
             ),
             ("--record-limit", or_one(consume.record_limit), 1, MIB),
-            ("--readers", consume.readers.into(), 0, 500),
-            ("--consumers", consume.consumers.into(), 1, 500),
+            ("--readers", consume.readers.into(), 0, CLIENTS_MAX),
+            ("--consumers", consume.consumers.into(), 1, CLIENTS_MAX),
             (
                 "--burst-every (in ms)",
                 produce.burst_every_ms.unwrap_or(100),

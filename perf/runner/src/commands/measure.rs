@@ -28,6 +28,9 @@ with_shared_flags!(verb {
         /// the scenario; `streambus perf list` shows all (default with --shape: end-to-end)
         #[argh(positional)]
         scenario: Option<Scenario>,
+        /// take the load from this workload file of the `OpenMessaging` Benchmark
+        #[argh(option)]
+        workload: Option<String>,
         /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
         #[argh(option, short = 'b')]
         bootstrap: Option<String>,
@@ -85,6 +88,9 @@ with_shared_flags!(verb {
         /// the scenario (default: high-throughput, or end-to-end with --shape); may be repeated
         #[argh(option)]
         scenario: Vec<Scenario>,
+        /// take the load from this workload file of the `OpenMessaging` Benchmark
+        #[argh(option)]
+        workload: Option<String>,
         /// how often each broker is measured (default: 7)
         #[argh(option, default = "7")]
         pairs: u32,
@@ -152,6 +158,20 @@ fn distinct(named: &[Scenario]) -> Vec<Scenario> {
         .collect()
 }
 
+/// The scenarios of `run` and `compare`. A workload file also sets flags.
+fn chosen(
+    named: &[Scenario],
+    workload: Option<&str>,
+    flags: &mut SharedFlags,
+) -> Result<Vec<Scenario>, PerfError> {
+    match (named, workload) {
+        ([], None) => Ok(vec![flags.usual_scenario()]),
+        ([], Some(path)) => Ok(vec![flags.apply_workload_file(path)?]),
+        (_, None) => Ok(distinct(named)),
+        (_, Some(_)) => usage("use either a scenario or --workload"),
+    }
+}
+
 fn has(scenarios: &[Scenario], wanted: &Scenario) -> bool {
     scenarios.iter().any(|one| one.name == wanted.name)
 }
@@ -183,12 +203,18 @@ fn search_bound(
 impl RunVerb {
     pub(super) fn run(&self) -> Result<Delivery, PerfError> {
         let side = one_side(self.bootstrap.as_ref(), self.start.as_ref(), &self.admin)?;
-        if self.scenario.is_none() && self.shape.is_none() {
-            return usage("name a scenario, or give --shape; `streambus perf list` shows all");
+        if self.scenario.is_none() && self.shape.is_none() && self.workload.is_none() {
+            return usage(
+                "name a scenario, or give --shape or --workload; `streambus perf list` shows all",
+            );
         }
-        let flags = self.shared();
-        let scenario = self.scenario.unwrap_or(flags.usual_scenario());
-        let mut session = Session::new(flags, &[scenario], false)?;
+        let mut flags = self.shared();
+        let scenarios = chosen(
+            self.scenario.as_slice(),
+            self.workload.as_deref(),
+            &mut flags,
+        )?;
+        let mut session = Session::new(flags, &scenarios, false)?;
         let p99 = search_bound(self.find_max, self.p99, &session.plans)?;
         session.each_plan(&[side], |runner, subjects, plan, report| {
             let subject = &mut subjects[0];
@@ -237,12 +263,8 @@ impl CompareVerb {
                 "--pairs {pairs} is refused: it must be from 1 to {PAIRS_MAX}"
             ));
         }
-        let usual = [self.shared().usual_scenario()];
-        let scenarios = distinct(if self.scenario.is_empty() {
-            &usual
-        } else {
-            &self.scenario
-        });
+        let mut flags = self.shared();
+        let scenarios = chosen(&self.scenario, self.workload.as_deref(), &mut flags)?;
         let mut sides = vec![
             Side::new(
                 self.first.clone(),
@@ -258,7 +280,7 @@ impl CompareVerb {
         for other in &self.others {
             sides.push(Side::new(other.clone(), &[], None)?);
         }
-        let mut session = Session::new(self.shared(), &scenarios, true)?;
+        let mut session = Session::new(flags, &scenarios, true)?;
         let p99 = search_bound(self.find_max, self.p99, &session.plans)?;
         session.each_plan(&sides, |runner, subjects, plan, report| {
             let comparisons = compare(runner, subjects, plan, (pairs, p99), &mut report.runs)?;

@@ -6,6 +6,7 @@ mod capture;
 mod measure;
 mod session;
 mod sweep;
+mod workload_file;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

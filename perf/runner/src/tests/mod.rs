@@ -5,6 +5,7 @@ mod fairness;
 mod lasting;
 mod shapes;
 mod store;
+mod workload_files;
 
 use std::sync::Arc;
 use std::time::Duration;
