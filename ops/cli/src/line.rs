@@ -54,7 +54,7 @@ impl Lines {
             self.line.clear();
         }
         let rest = self.chunk.get(self.position..).unwrap_or_default();
-        let end = rest.iter().position(|byte| *byte == b'\n');
+        let end = memchr::memchr(b'\n', rest);
         let part = rest.get(..end.unwrap_or(rest.len())).unwrap_or_default();
         if self.line.len() + part.len() > self.bytes_max {
             return Err(TooLong);
