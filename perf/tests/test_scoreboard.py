@@ -20,6 +20,19 @@ while [ "$1" != --scenario ]; do shift; done
 [ -e "$home/$2.json" ] || set -- - usual
 [ -s "$home/$2.json" ] && cat "$home/$2.json"
 """
+PEER_ROWS = 16
+# The stand-in for perf/peers/measure prints the report of its peer.
+PEERS = """#!/bin/sh
+home=${1%/*}
+echo "$*" >>"$home/calls"
+cat "$home/$2.json"
+"""
+MACHINE = {"cpu": "Some CPU", "cpus": 2, "memory_bytes": 1 << 33}
+
+
+def peer_report(peer, theirs):
+    return json.dumps({"runner": "0.4.0", "machine": MACHINE, "peer": peer, "ours": [100] * len(theirs),
+                       "theirs": theirs, "conditions": [{"machine_busy": peer == "Aeron 1"}]})
 
 
 def report(name="produce_mb_per_second", kafka=100, verdict="better", cpu="Some CPU", own=0.2):
@@ -28,7 +41,7 @@ def report(name="produce_mb_per_second", kafka=100, verdict="better", cpu="Some 
               "interval": {"mean": 400 / kafka, "low": 384 / kafka, "high": 416 / kafka}}
     cost = {"name": "broker_cpu_us_per_record", "ratio": {"median": 0.3}}
     run = {"conditions": {"machine_busy": False, "disk_settled": True}, "figures": {"own_stalls_percent": own}}
-    return json.dumps({"runner": "0.4.0", "machine": {"cpu": cpu, "cpus": 2, "memory_bytes": 1 << 33},
+    return json.dumps({"runner": "0.4.0", "machine": MACHINE | {"cpu": cpu},
                        "runs": [run] * 6, "comparisons": [{"headline": name, "figures": [figure, cost]}]})
 
 
@@ -95,6 +108,29 @@ class Scoreboard(unittest.TestCase):
                          [("480.0", "120.0"), ("440.0", "40.0")])
         self.call("--publish")
         self.assertEqual(self.pages(), pages)
+
+    def test_the_peers_have_a_page_of_their_own_that_says_who_polls(self):
+        page = self.home / "perf/peers/README.md"
+        page.parent.mkdir()
+        shutil.copy(ROOT / "perf/peers/README.md", page)
+        page.with_name("measure").write_text(PEERS)
+        page.with_name("measure").chmod(0o755)
+        self.answer("nats", peer_report("NATS 2", [200, 400, 200, 200, 200, 200]))
+        self.answer("valkey", peer_report("Valkey 9", [200, 200, 200, 200, 200, 90]))
+        self.answer("aeron", peer_report("Aeron 1", [20] * 6))
+        before = self.pages()
+        calls = self.call("--peers", "--publish")[1]
+        self.assertEqual((len(calls), self.pages()), (PEER_ROWS, before))
+        self.assertIn(f"{self.runner} aeron request --synced --poll", calls)
+        published = " ".join(page.read_text(encoding="utf-8").split())
+        for words in ("both sync; µs at p50 | NATS 2 | our node | 100 | 200 | 0.50 (0.25-0.50) | better |",
+                      "neither syncs; MB/s | NATS 2 | our node | 100 | 200 | 0.50 (0.25-0.50) | worse |",
+                      "Valkey 9 | our node and client | 100 | 200 | 0.50 (0.50-1.11) | inconclusive |",
+                      "our node and client; their server and client | 100 | 20.0 | 5.00 (5.00-5.00) | worse |",
+                      "busy with other work in: aeron-synced-request-polled,"):
+            self.assertIn(words, published)
+        self.answer("aeron", peer_report("Aeron 1", [20] * 2))
+        self.assertIn("| inconclusive |", self.call("--peers", "--quick", "--only", "aeron-bulk")[0])
 
     def test_an_interrupted_runner_may_clean_up(self):
         for name in ("INT", "TERM"):
