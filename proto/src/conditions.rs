@@ -11,6 +11,9 @@ pub const APPEND_CONDITIONS: &str = "append.conditions";
 pub const AT_HEADER: &str = "streambus-at";
 /// The same, and only if the record before it has the same producer id.
 pub const NEXT_HEADER: &str = "streambus-next";
+/// The record is written at any offset, and so fences every other writer. The record has no value.
+/// The header's value means nothing.
+pub const TAKEOVER_HEADER: &str = "streambus-takeover";
 
 /// The digits of the largest offset, and a sign.
 const TEXT_BYTES_MAX: usize = 20;
@@ -48,7 +51,8 @@ impl ConditionMode {
 /// record to another place must leave it out.
 #[inline]
 pub fn is_condition(name: &[u8]) -> bool {
-    name == NEXT_HEADER.as_bytes() || name == AT_HEADER.as_bytes()
+    let conditions = [NEXT_HEADER, AT_HEADER, TAKEOVER_HEADER];
+    conditions.iter().any(|known| known.as_bytes() == name)
 }
 
 /// The offset that a condition names. `None` unless its value is decimal digits that fit.
@@ -80,6 +84,15 @@ impl Condition {
     /// See [`NEXT_HEADER`].
     pub fn next(offset: Offset) -> Condition {
         Condition::new(NEXT_HEADER, offset)
+    }
+
+    /// See [`TAKEOVER_HEADER`].
+    pub fn takeover() -> Condition {
+        Condition {
+            name: TAKEOVER_HEADER,
+            text: [0; TEXT_BYTES_MAX],
+            start: TEXT_BYTES_MAX,
+        }
     }
 
     fn new(name: &'static str, offset: Offset) -> Condition {

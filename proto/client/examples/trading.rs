@@ -1,6 +1,6 @@
 //! The programs of a small trading pipeline. `ops/manual/trading.md` shows how they work together.
 //!
-//! Its arguments are `feed`, `sequencer` or `strategy`, and the address of a broker.
+//! Its arguments are `feed`, `sequencer`, `takeover` or `strategy`, and the address of a broker.
 
 use std::error::Error;
 use std::time::Duration;
@@ -30,8 +30,9 @@ async fn main() -> TradingResult<()> {
     match std::env::args().nth(1).as_deref() {
         Some("feed") => feed(&cluster).await?,
         Some("sequencer") => sequencer(&cluster).await.map_err(|it| it.to_string())?,
+        Some("takeover") => takeover(&cluster).await.map_err(|it| it.to_string())?,
         Some("strategy") => println!("profit: {} cents", strategy(&cluster).await?),
-        _ => return Err("name a program: feed, sequencer or strategy".into()),
+        _ => return Err("name a program: feed, sequencer, takeover or strategy".into()),
     }
     Ok(())
 }
@@ -59,16 +60,31 @@ struct Ledger {
 }
 
 impl Ledger {
+    fn new(cluster: &Cluster) -> TradingResult<Ledger> {
+        Ok(Ledger {
+            log: cluster.consumer(ConsumerOptions::of_topics(&["trades"]))?,
+            end: Offset(0),
+            positions: [Offset(0); 2],
+        })
+    }
+
+    fn apply(&mut self, record: &ConsumedRecord) -> TradingResult<()> {
+        self.end = record.offset().next();
+        if is_takeover(record) {
+            return Ok(());
+        }
+        let source = record.headers().find(|it| it.key == b"source");
+        let source = str::from_utf8(source.and_then(|it| it.value).unwrap_or_default())?;
+        let (gateway, offset) = source.split_once(':').ok_or("a trade has no source")?;
+        self.positions[gateway.parse::<usize>()?] = Offset(offset.parse()?).next();
+        Ok(())
+    }
+
     /// Reads until the log is silent. Returns whether it had anything new.
     async fn follow(&mut self) -> TradingResult<bool> {
         let before = self.end;
         while let Ok(record) = timeout(SILENCE, self.log.recv()).await {
-            let record = record?;
-            let source = record.headers().find(|it| it.key == b"source");
-            let source = str::from_utf8(source.and_then(|it| it.value).unwrap_or_default())?;
-            let (gateway, offset) = source.split_once(':').ok_or("a trade has no source")?;
-            self.positions[gateway.parse::<usize>()?] = Offset(offset.parse()?).next();
-            self.end = record.offset().next();
+            self.apply(&record?)?;
         }
         // After a failover or a restore, a marker follows the last record, and takes an offset.
         let has_records = self.end > before;
@@ -77,28 +93,63 @@ impl Ledger {
         }
         Ok(has_records)
     }
+
+    /// Reads the trades of the feed that the log lacks.
+    fn missing_trades(&self, cluster: &Cluster) -> TradingResult<StreamConsumer> {
+        let start = |(index, at)| (TopicPartition::new("feed", index), Start::Offset(at));
+        let starts = (0..).zip(self.positions).map(start);
+        Ok(cluster.consumer(ConsumerOptions::of_partitions(starts))?)
+    }
+}
+
+/// A takeover has an offset, but it is no trade.
+fn is_takeover(record: &ConsumedRecord) -> bool {
+    record.value().is_none_or(<[u8]>::is_empty)
+}
+
+async fn sole_writer(cluster: &Cluster) -> Result<SoleWriter, ClaimError> {
+    let partition = TopicPartition::new("trades", 0);
+    let config = ProducerConfig::default();
+    cluster.sole_writer(partition, config).await
 }
 
 /// Copies each trade of `feed` to `trades` once, where its offset is its sequence number. Start as
 /// many as you like: one writes, and the others stand by.
 pub(crate) async fn sequencer(cluster: &Cluster) -> TradingResult<()> {
-    let partition = TopicPartition::new("trades", 0);
-    let config = ProducerConfig::default();
-    let mut writer = cluster.sole_writer(partition, config).await?;
-    let mut ledger = Ledger {
-        log: cluster.consumer(ConsumerOptions::of_topics(&["trades"]))?,
-        end: Offset(0),
-        positions: [Offset(0); 2],
-    };
+    let writer = sole_writer(cluster).await?;
+    stand_by(cluster, writer, Ledger::new(cluster)?).await
+}
+
+/// A sequencer that first fences the primary, even a busy one.
+pub(crate) async fn takeover(cluster: &Cluster) -> TradingResult<()> {
+    let mut writer = sole_writer(cluster).await?;
+    let mut ledger = Ledger::new(cluster)?;
+    let offset = writer.take_over(OutgoingRecord::default()).await?;
+    println!("took over at offset {offset}");
+    while ledger.end <= offset {
+        let record = ledger.log.recv().await?;
+        ledger.apply(&record)?;
+    }
+    let mut feed = ledger.missing_trades(cluster)?;
+    let first = feed.recv().await?;
+    let Err(why) = lead(&mut writer, &mut feed, None, first).await;
+    println!("standing by: {why}");
+    stand_by(cluster, writer, ledger).await
+}
+
+/// Follows the log, and leads whenever the primary leaves a trade waiting.
+async fn stand_by(
+    cluster: &Cluster,
+    mut writer: SoleWriter,
+    mut ledger: Ledger,
+) -> TradingResult<()> {
     loop {
         ledger.follow().await?;
-        let start = |(index, at)| (TopicPartition::new("feed", index), Start::Offset(at));
-        let starts = (0..).zip(ledger.positions).map(start);
-        let mut feed = cluster.consumer(ConsumerOptions::of_partitions(starts))?;
+        let mut feed = ledger.missing_trades(cluster)?;
         let first = feed.recv().await?;
         // A primary that is alive writes that trade now.
         if !ledger.follow().await? {
-            match lead(&mut writer, &mut feed, (ledger.end, first)).await {
+            match lead(&mut writer, &mut feed, Some(ledger.end), first).await {
                 Err(error @ ClaimError::Unchecked(_)) => return Err(error.into()),
                 Err(why) => println!("standing by: {why}"),
             }
@@ -106,13 +157,14 @@ pub(crate) async fn sequencer(cluster: &Cluster) -> TradingResult<()> {
     }
 }
 
-/// Claims the log at `end`, and writes until that fails.
+/// Writes `trade` and the further ones of the feed, until that fails. Unless the writer has taken
+/// over, the first trade claims the log at `end_to_claim`.
 async fn lead(
     writer: &mut SoleWriter,
     feed: &mut StreamConsumer,
-    (end, mut trade): (Offset, ConsumedRecord),
+    mut end_to_claim: Option<Offset>,
+    mut trade: ConsumedRecord,
 ) -> Result<std::convert::Infallible, ClaimError> {
-    let mut is_claimed = false;
     loop {
         let source = format!("{}:{}", trade.partition().index, trade.offset());
         let headers = [Header {
@@ -123,12 +175,11 @@ async fn lead(
             .key(trade.key().unwrap_or_default())
             .value(trade.value().unwrap_or_default())
             .headers(&headers);
-        if is_claimed {
-            writer.send(record).await?;
-        } else {
+        if let Some(end) = end_to_claim.take() {
             writer.claim(end, record).await?;
             println!("leading from offset {end}");
-            is_claimed = true;
+        } else {
+            writer.send(record).await?;
         }
         trade = loop {
             match timeout(SILENCE, feed.recv()).await {
@@ -148,7 +199,10 @@ pub(crate) async fn strategy(cluster: &Cluster) -> TradingResult<i64> {
     let mut holds = false;
     let mut profit = 0;
     for _ in 0..TRADES {
-        let trade = trades.recv().await?;
+        let mut trade = trades.recv().await?;
+        while is_takeover(&trade) {
+            trade = trades.recv().await?;
+        }
         let text = str::from_utf8(trade.value().unwrap_or_default())?;
         let cents: i64 = text.split([':', ',']).nth(1).unwrap_or_default().parse()?;
         let rise = cents - last.replace(cents).unwrap_or(cents);

@@ -24,9 +24,10 @@ pub(super) fn conditions_at_once(records: &[u8]) -> Option<Box<BatchConditions>>
     let mut conditions = BatchConditions::default();
     let mut units_left = STEP_UNITS;
     for record in batch.records_in(batch.body()).ok()? {
-        let headers = record.ok()?.headers;
+        let record = record.ok()?;
+        let headers = record.headers;
         units_left = units_left.checked_sub(1 + headers.len())?;
-        conditions.see(headers.iter());
+        conditions.see(headers.iter(), record.value);
     }
     Some(Box::new(conditions))
 }
@@ -48,8 +49,9 @@ impl Scan for ConditionPass<'_> {
         let mut conditions = Box::<BatchConditions>::default();
         let mut units = 0;
         for record in records.map_err(|error| unsound(&error))? {
-            let headers = record.map_err(|error| unsound(&error))?.headers;
-            conditions.see(headers.iter());
+            let record = record.map_err(|error| unsound(&error))?;
+            let headers = record.headers;
+            conditions.see(headers.iter(), record.value);
             units += 1 + headers.len();
             if units > STEP_UNITS {
                 work.yield_if_needed().await;

@@ -6,10 +6,13 @@
 //!
 //! An offset alone does not fence a pipeline. A writer sends 1, 2 and 3, and a rival takes 1. The
 //! client then sends 2 and 3 again, and they fit. So `next` also asks who wrote the record before.
+//!
+//! A takeover asks for no offset, so it wins against a writer that never pauses. Its sender has not
+//! read the log to its end yet, so the takeover may carry no value: that could repeat a record.
 
 use streambus_planted as planted;
 use streambus_proto::conditions::{
-    AT_HEADER, ConditionMode, NEXT_HEADER, asked_offset, is_condition,
+    AT_HEADER, ConditionMode, NEXT_HEADER, TAKEOVER_HEADER, asked_offset, is_condition,
 };
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
@@ -26,6 +29,7 @@ pub struct BatchConditions {
     /// The places of the first record with `next`, and of the first without a condition.
     first_next: Option<i32>,
     first_bare: Option<i32>,
+    has_takeover: bool,
     malformed: Option<ConditionRefusal>,
 }
 
@@ -48,7 +52,9 @@ pub enum ConditionRefusal {
     )]
     Malformed(i32),
     /// A record has two conditions.
-    #[error("record {0} of the batch has more than one {AT_HEADER} or {NEXT_HEADER}; give one")]
+    #[error(
+        "record {0} of the batch has more than one {AT_HEADER}, {NEXT_HEADER} or {TAKEOVER_HEADER}; give one"
+    )]
     Repeated(i32),
     /// The topic requires a condition.
     #[error(
@@ -58,11 +64,21 @@ pub enum ConditionRefusal {
     /// Without a producer id, nobody can say whose the record before is.
     #[error("{NEXT_HEADER} needs a producer id; set enable.idempotence=true, or use {AT_HEADER}")]
     NoProducer,
+    /// Without a producer id, a late retry of a takeover would fence whoever has taken over since.
+    #[error("{TAKEOVER_HEADER} needs a producer id; set enable.idempotence=true")]
+    TakeoverWithoutProducer,
+    /// A takeover has a value.
+    #[error(
+        "record {0} of the batch has {TAKEOVER_HEADER} and a value; send it without a value, and read up to its offset before you write"
+    )]
+    TakeoverWithValue(i32),
     /// A marker would take an offset.
     #[error("a topic with append.conditions takes no transactions; write to it outside of one")]
     Transactional,
     /// Another leader could give the offset to a second record.
-    #[error("a record with {AT_HEADER} or {NEXT_HEADER} needs acks=all; set that")]
+    #[error(
+        "a record with {AT_HEADER}, {NEXT_HEADER} or {TAKEOVER_HEADER} needs acks=all; set that"
+    )]
     WeakAcks,
 }
 
@@ -76,6 +92,8 @@ impl ConditionRefusal {
             | Self::Repeated(_)
             | Self::Missing(_)
             | Self::NoProducer
+            | Self::TakeoverWithoutProducer
+            | Self::TakeoverWithValue(_)
             | Self::Transactional => ErrorCode::InvalidRecord,
         }
     }
@@ -87,9 +105,9 @@ impl BatchConditions {
         self.first_next == Some(0)
     }
 
-    /// Takes the headers of the next record.
+    /// Takes the headers and the value of the next record.
     #[inline]
-    pub fn see<'a>(&mut self, headers: impl Iterator<Item = Header<'a>>) {
+    pub fn see<'a>(&mut self, headers: impl Iterator<Item = Header<'a>>, value: Option<&[u8]>) {
         let place = self.records;
         self.records += 1;
         if planted::on("check-only-the-first-condition") && place > 0 {
@@ -103,6 +121,14 @@ impl BatchConditions {
         if conditions.next().is_some() {
             self.malformed
                 .get_or_insert(ConditionRefusal::Repeated(place));
+        }
+        if header.key == TAKEOVER_HEADER.as_bytes() {
+            self.has_takeover = true;
+            if value.is_some_and(|value| !value.is_empty()) {
+                self.malformed
+                    .get_or_insert(ConditionRefusal::TakeoverWithValue(place));
+            }
+            return;
         }
         let Some(offset) = header.value.and_then(asked_offset) else {
             self.malformed
@@ -146,7 +172,14 @@ impl Partition {
             }
             return Err(ConditionRefusal::NoProducer);
         }
-        if conditions.asked[0].is_some() && !is_for_all {
+        if conditions.has_takeover && producer.is_none() {
+            if planted::on("takeover-without-a-producer") {
+                return Ok(());
+            }
+            return Err(ConditionRefusal::TakeoverWithoutProducer);
+        }
+        let has_condition = conditions.asked[0].is_some() || conditions.has_takeover;
+        if has_condition && !is_for_all {
             return Err(ConditionRefusal::WeakAcks);
         }
         for (place, asked) in conditions.asked.into_iter().flatten() {
@@ -173,13 +206,14 @@ impl Partition {
 #[cfg(test)]
 mod tests {
     use super::ConditionRefusal::{
-        Elsewhere, Malformed, Missing, NoProducer, NotNext, Repeated, WeakAcks,
+        Elsewhere, Malformed, Missing, NoProducer, NotNext, Repeated, TakeoverWithValue,
+        TakeoverWithoutProducer, WeakAcks,
     };
     use super::*;
     use crate::partition::tests::{empty, idempotent, plain};
 
     /// Producer 1 has offset 0, and producer 2 has offset 1. Spaces part records, and commas their
-    /// headers.
+    /// headers. A record with the header `valued` has a value.
     fn check(
         records: &str,
         producer: Option<i64>,
@@ -191,18 +225,21 @@ mod tests {
             partition.appended(&idempotent(offset + 1, 0, 0), Offset(offset), 0);
         }
         for record in records.split(' ') {
-            conditions.see(record.split(',').map(|header| {
+            let headers = record.split(',').map(|header| {
                 let (name, value) = header.split_once('=').unzip();
                 let name = match name.unwrap_or(header) {
                     "at" => AT_HEADER,
                     "next" => NEXT_HEADER,
+                    "takeover" => TAKEOVER_HEADER,
                     other => other,
                 };
                 Header {
                     key: name.as_bytes(),
                     value: value.map(str::as_bytes),
                 }
-            }));
+            });
+            let value = record.contains("valued").then_some(&b"trade"[..]);
+            conditions.see(headers, value);
         }
         // The epoch has risen, as it does after a refusal.
         let batch = producer.map_or(plain(1), |id| idempotent(id, 1, 0));
@@ -234,6 +271,23 @@ mod tests {
             ("x next=3,x,at=3", Some(2), Err(Repeated(1))),
         ] {
             let found = check(records, producer, (ConditionMode::Optional, true));
+            assert_eq!(found, expected, "{records} of {producer:?}");
+        }
+    }
+
+    #[test]
+    fn a_takeover_needs_no_offset_but_a_producer_and_no_value() {
+        for (records, producer, is_for_all, expected) in [
+            ("takeover", Some(3), true, Ok(())),
+            ("takeover=standby", Some(1), true, Ok(())),
+            ("takeover", None, true, Err(TakeoverWithoutProducer)),
+            ("takeover", Some(3), false, Err(WeakAcks)),
+            ("takeover,valued", Some(3), true, Err(TakeoverWithValue(0))),
+            ("takeover,at=2", Some(3), true, Err(Repeated(0))),
+            ("takeover x", Some(3), true, Err(Missing(1))),
+            ("next=2 takeover", Some(1), true, Err(NotNext(Offset(2)))),
+        ] {
+            let found = check(records, producer, (ConditionMode::Required, is_for_all));
             assert_eq!(found, expected, "{records} of {producer:?}");
         }
     }

@@ -92,6 +92,44 @@ fn a_claim_of_one_offset_fences_a_pipeline() {
 }
 
 #[test]
+fn a_takeover_fences_a_writer_that_never_pauses() {
+    on_a_node("taken", async |cluster, topic| {
+        set(&cluster, topic, ("append.conditions", "required")).await;
+        let mut primary = writer(&cluster, topic).await.unwrap();
+        let mut standby = writer(&cluster, topic).await.unwrap();
+        primary.claim(Offset(0), record("a")).await.unwrap();
+        let valued = standby.take_over(record("trade")).await.unwrap_err();
+        assert!(valued.to_string().contains("without a value"), "{valued}");
+
+        let runaway = async {
+            loop {
+                for _ in 0..3 {
+                    primary.send(record("a")).await?;
+                }
+                primary.flush().await?;
+            }
+        };
+        let taking = async {
+            sleep(Duration::from_millis(50)).await;
+            standby.take_over(OutgoingRecord::default()).await
+        };
+        let (fenced, taken): (Result<(), ClaimError>, _) = tokio::join!(runaway, taking);
+        assert!(matches!(fenced, Err(ClaimError::Fenced(_))), "{fenced:?}");
+        let taken = taken.unwrap();
+        let stored = standby.send(record("b")).await.unwrap().await;
+        assert_eq!(stored.unwrap(), taken.next());
+        let mut log = cluster
+            .consumer(ConsumerOptions::of_topics(&[topic]))
+            .unwrap();
+        for _ in 0..taken.0 {
+            assert_eq!(log.recv().await.unwrap().value(), Some(&b"a"[..]));
+        }
+        assert_eq!(log.recv().await.unwrap().value(), None);
+        assert_eq!(log.recv().await.unwrap().value(), Some(&b"b"[..]));
+    });
+}
+
+#[test]
 fn a_repeated_batch_gets_the_time_of_its_original() {
     on_a_node("stamped", async |cluster, topic| {
         set(&cluster, topic, ("message.timestamp.type", "LogAppendTime")).await;
@@ -137,8 +175,59 @@ async fn await_trades(address: &str, count: i32) {
         .consumer(ConsumerOptions::of_topics(&["trades"]))
         .unwrap();
     for _ in 0..count {
-        log.recv().await.unwrap();
+        // A takeover has no value.
+        while log.recv().await.unwrap().value().is_none() {}
     }
+}
+
+/// Checks that `trades` has each trade of the feed once, in the order of its gateway.
+fn assert_each_trade_once(site: &Site, address: &str) {
+    let sources = site.good(&format!(
+        "topic consume trades -b {address} -f %h{{source}}\\n"
+    ));
+    let mut sources: Vec<_> = sources.out.lines().filter(|it| !it.is_empty()).collect();
+    sources.sort_by_key(|it| it.starts_with('1'));
+    let all = (0..2)
+        .flat_map(|gateway| (0..trading::TRADES / 2).map(move |it| format!("{gateway}:{it}")));
+    assert_eq!(sources, all.collect::<Vec<_>>());
+}
+
+/// Checks that the manual's bars have the volume of the feed.
+fn assert_bars_have_all_trades(address: &str) {
+    let bars = run_block(address, "TUMBLE");
+    let volume = |bar: &str| bar.parse::<Value>().unwrap()["volume"].as_i64().unwrap();
+    let sizes = (0..trading::TRADES).map(|number| i64::from(1 + number % 7));
+    assert_eq!(bars.lines().map(volume).sum::<i64>(), sizes.sum::<i64>());
+}
+
+#[test]
+fn the_trading_pipeline_survives_a_takeover_from_a_busy_primary() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, SMALL);
+    let address = node.core.to_string();
+    run_block(&address, "topic create");
+    run(async {
+        let cluster = Cluster::connect(&address).await.unwrap();
+        let taking = async {
+            await_trades(&address, trading::TRADES / 4).await;
+            trading::takeover(&cluster).await
+        };
+        let feeding = async {
+            trading::feed(&cluster).await.unwrap();
+            let mut log = cluster
+                .consumer(ConsumerOptions::of_topics(&["trades"]))
+                .unwrap();
+            while log.recv().await.unwrap().value().is_some() {}
+            await_trades(&address, trading::TRADES).await;
+        };
+        tokio::select! {
+            ended = Box::pin(trading::sequencer(&cluster)) => panic!("{ended:?}"),
+            ended = Box::pin(taking) => panic!("{ended:?}"),
+            () = Box::pin(feeding) => {}
+        }
+    });
+    assert_each_trade_once(&site, &address);
+    assert_bars_have_all_trades(&address);
 }
 
 #[test]
@@ -169,19 +258,8 @@ fn the_trading_pipeline_survives_a_frozen_primary() {
             });
         }
     });
-    let sources = site.good(&format!(
-        "topic consume trades -b {address} -f %h{{source}}\\n"
-    ));
-    let mut sources: Vec<_> = sources.out.lines().collect();
-    sources.sort_by_key(|it| it.starts_with('1'));
-    let all = (0..2)
-        .flat_map(|gateway| (0..trading::TRADES / 2).map(move |it| format!("{gateway}:{it}")));
-    assert_eq!(sources, all.collect::<Vec<_>>());
-
-    let bars = run_block(&address, "TUMBLE");
-    let volume = |bar: &str| bar.parse::<Value>().unwrap()["volume"].as_i64().unwrap();
-    let sizes = (0..trading::TRADES).map(|number| i64::from(1 + number % 7));
-    assert_eq!(bars.lines().map(volume).sum::<i64>(), sizes.sum::<i64>());
+    assert_each_trade_once(&site, &address);
+    assert_bars_have_all_trades(&address);
 
     run_block(&address, "topic replay");
     let values = |topic| {

@@ -15,11 +15,12 @@ fn name_of(text: &str) -> &str {
     text.split(' ').next().unwrap_or_default()
 }
 
-/// `log` has the texts from offset 0 on.
+/// `log` has the texts from offset 0 on. That of a takeover is empty, and is no link.
 pub fn check(log: &[String], acknowledged: &BTreeMap<String, Offset>) -> Vec<Breach> {
     let mut breaches = Vec::new();
-    for (offset, text) in log.iter().enumerate() {
-        let before = offset.checked_sub(1).map(|it| &*log[it]);
+    let mut last_link = None;
+    for (offset, text) in log.iter().enumerate().filter(|(_, text)| !text.is_empty()) {
+        let before = last_link.replace(text.as_str());
         if *text != link(name_of(text), before) {
             let what = format!("{text:?} is at {offset}, behind {before:?}");
             breaches.push(Breach::new(Rule::Chain, what));

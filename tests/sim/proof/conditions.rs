@@ -25,13 +25,14 @@ const UNMET: Result<i64, ErrorCode> = Err(ErrorCode::OffsetOutOfRange);
 const INVALID: Result<i64, ErrorCode> = Err(ErrorCode::InvalidRecord);
 const UNCLEAN: &str = "unclean.leader.election.enable";
 
-/// A record for each word: `at3`, `next3`, or another word for no condition.
+/// A record for each word: `at3`, `next3`, `takeover`, or another word for no condition.
 fn coded(codec: Codec, records: &str, producer: Option<(i64, i32)>) -> Vec<u8> {
     let mut builder = BatchBuilder::new(codec);
     for word in records.split(' ') {
         let offset = |prefix| Some(Offset(word.strip_prefix(prefix)?.parse().unwrap()));
         let condition = offset("at").map(Condition::at);
         let condition = condition.or(offset("next").map(Condition::next));
+        let condition = condition.or((word == "takeover").then(Condition::takeover));
         builder.push(&NewRecord {
             timestamp: wall_ms(),
             headers: condition.as_ref().map(Condition::header).as_slice(),
@@ -219,6 +220,19 @@ async fn next_needs_a_producer(rig: Rc<Rig>) {
     assert_eq!(rig.offer("next1", None).await, INVALID);
 }
 
+async fn a_takeover_fences_once(rig: Rc<Rig>) {
+    assert_eq!(rig.offer("at0", Some((1, 0))).await, Ok(0));
+    assert_eq!(rig.offer("takeover", None).await, INVALID);
+    assert_eq!(rig.offer("takeover", Some((2, 0))).await, Ok(1));
+    assert_eq!(rig.offer("next2", Some((1, 1))).await, UNMET);
+    assert_eq!(rig.offer("takeover", Some((3, 0))).await, Ok(2));
+    rig.nth(0).kill(Kill::Power);
+    sleep(SETTLED).await;
+    // A late retry gets its first offset, and leaves the later takeover in force.
+    assert_eq!(rig.offer("takeover", Some((2, 0))).await, Ok(1));
+    assert_eq!(rig.offer("next3", Some((3, 1))).await, Ok(3));
+}
+
 async fn no_setting_reuses_offsets(rig: Rc<Rig>) {
     for name in ["write.caching", UNCLEAN] {
         assert_eq!(rig.accepts((name, "true")).await.then_some(name), None);
@@ -269,6 +283,7 @@ rules! {
     passing_refusals: "overtake-a-refused-batch" in conditional(a_passing_refusal_is_no_lost_race);
     doubts: "refuse-in-doubt" in conditional(a_leader_in_doubt_refuses_nothing_for_good);
     transactions: "conditions-in-transactions" in conditional(a_transaction_takes_no_offset);
+    takeovers: "takeover-without-a-producer" in conditional(a_takeover_fences_once);
     producers: "next-without-a-producer" in conditional(next_needs_a_producer);
     settings: "conditions-with-reused-offsets" in conditional(no_setting_reuses_offsets);
 }

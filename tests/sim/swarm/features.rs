@@ -37,7 +37,15 @@ pub(crate) fn has_race(seed: u64) -> bool {
     seed >= FIRST_RACE_SEED && mixes(seed, "race", 50) && upgrades_from(seed).is_none()
 }
 
-/// Whether a seed has a streams group. The same holds for it.
+/// From this seed on, racing writers may force takeovers. Kept seeds are below it.
+const FIRST_TAKEOVER_SEED: u64 = 18_000_000;
+
+/// Whether they do.
+pub(crate) fn has_takeovers(seed: u64) -> bool {
+    seed >= FIRST_TAKEOVER_SEED && mixes(seed, "takeovers", 50)
+}
+
+/// Whether a seed has a streams group. It needs the newest version from the start too.
 pub(crate) fn has_streams_group(seed: u64) -> bool {
     seed >= FIRST_RACE_SEED && mixes(seed, "streams", 40) && upgrades_from(seed).is_none()
 }

@@ -17,7 +17,7 @@ use crate::checkers::Breach;
 use crate::checkers::chain::{check, link};
 use crate::client::{ChainWriter, Client};
 use crate::history::Recorder;
-use crate::swarm::has_race;
+use crate::swarm::{has_race, has_takeovers};
 
 const RACERS: [&str; 3] = ["a", "b", "c"];
 const TOPIC: &str = "raced";
@@ -92,17 +92,35 @@ impl Racer {
 
     /// Claims the end that it has read, and writes bursts until one fails. True if none has.
     async fn lead(&mut self, bursts: usize) -> bool {
+        self.write(self.end(), false, bursts).await
+    }
+
+    /// Forces a takeover, reads up to it, and writes bursts until one fails.
+    async fn take_over(&mut self, bursts: usize) {
+        self.writer.push(Condition::takeover(), String::new());
+        let Some((text, Ok(Some(taken)))) = self.writer.flush().await.pop() else {
+            return;
+        };
+        self.scene.wins.borrow_mut().insert(text, taken);
+        if self.read().await && self.end() > taken.0 {
+            self.write(taken.0 + 1, true, bursts).await;
+        }
+    }
+
+    /// Writes bursts from the offset `first` on. Without a takeover, the first record is a claim.
+    async fn write(&mut self, first: i64, has_taken_over: bool, bursts: usize) -> bool {
         let scene = Rc::clone(&self.scene);
-        let first = self.end();
+        let is_claim = |offset| offset == first && !has_taken_over;
         let mut offset = first;
-        let mut last = self.log.last().cloned();
+        let known = &self.log[..usize::try_from(first).expect("it is read")];
+        let mut last = known.iter().rfind(|text| !text.is_empty()).cloned();
         for _ in 0..bursts {
             // Behind a refused claim, a later record may fit after the writer's own earlier ones.
-            let most = if offset == first { 1 } else { usize::MAX };
+            let most = if is_claim(offset) { 1 } else { usize::MAX };
             for _ in 0..most.min(*scene.work.one_of(&[1, 1, 3, 7])) {
                 self.sent += 1;
                 let text = link(&format!("{}{}", self.name, self.sent), last.as_deref());
-                let condition = [Condition::next, Condition::at][usize::from(offset == first)];
+                let condition = [Condition::next, Condition::at][usize::from(is_claim(offset))];
                 self.writer.push(condition(Offset(offset)), text.clone());
                 (offset, last) = (offset + 1, Some(text));
             }
@@ -138,7 +156,9 @@ async fn run(scene: Rc<Scene>, client: Rc<Client>, name: &'static str) {
         // Rivals that wake at the same tick claim within one commit.
         let tick_ms = 100 - u64::try_from(scene.recorder.now().as_millis() % 100).expect("small");
         sleep(Duration::from_millis(tick_ms)).await;
-        if scene.work.percent(60) && racer.read().await {
+        if has_takeovers(scene.world.seed()) && scene.work.percent(15) {
+            racer.take_over(scene.work.count(1, 8)).await;
+        } else if scene.work.percent(60) && racer.read().await {
             racer.lead(scene.work.count(1, 8)).await;
         }
     }

@@ -143,12 +143,46 @@ impl SoleWriter {
         end: Offset,
         record: OutgoingRecord<'_>,
     ) -> Result<(), ClaimError> {
-        (self.next, self.watched, self.last) = (None, None, None);
+        self.give_up_claim().await;
+        let delivery = self.take(record, Condition::at(end)).await?;
+        let offset = SoleDelivery {
+            delivery,
+            offset: end,
+        }
+        .await?;
+        self.next = Some(offset.next());
+        Ok(())
+    }
+
+    /// Claims the partition wherever its log ends, so it also fences a writer that never pauses.
+    /// Writes `record`, which must have no value, and returns its offset after its commit.
+    ///
+    /// Read up to that offset before you [send](SoleWriter::send): the other writer may have added
+    /// records that you have not seen.
+    ///
+    /// # Errors
+    /// As for any producer. The other writer may be fenced even so.
+    pub async fn take_over(&mut self, record: OutgoingRecord<'_>) -> Result<Offset, ClaimError> {
+        self.give_up_claim().await;
+        let delivery = self.take(record, Condition::takeover()).await?;
+        let receipt = delivery.await?;
+        let unknown = ClaimError::Unclaimed(receipt.partition);
+        let offset = receipt.offset.ok_or(unknown)?;
+        self.next = Some(offset.next());
+        Ok(offset)
+    }
+
+    /// Ends the claim, and waits for the records that it has sent.
+    async fn give_up_claim(&mut self) {
+        self.forget_claim();
         self.producer.drain().await;
         lock(&self.producer.hub().intake).failure = None;
-        let delivery = self.take(record, (end, Condition::at(end))).await?;
-        self.next = Some(delivery.await?.next());
-        Ok(())
+    }
+
+    fn forget_claim(&mut self) {
+        self.next = None;
+        self.watched = None;
+        self.last = None;
     }
 
     /// Takes the record for [`SoleWriter::next_offset`]. It waits only while the buffer is full. If
@@ -163,7 +197,8 @@ impl SoleWriter {
             self.go_on(result)?;
         }
         let offset = self.claimed()?;
-        let taken = self.take(record, (offset, Condition::next(offset))).await?;
+        let delivery = self.take(record, Condition::next(offset)).await?;
+        let taken = SoleDelivery { delivery, offset };
         self.next = Some(offset.next());
         // The records of a batch share their result.
         if let Some(delivery) = taken.delivery.twin_if_first() {
@@ -201,7 +236,7 @@ impl SoleWriter {
     /// Ends the claim after a failure. Those of later records only follow from the first.
     fn go_on(&mut self, result: Result<Offset, ClaimError>) -> Result<(), ClaimError> {
         result.map(drop).map_err(|error| {
-            (self.next, self.watched, self.last) = (None, None, None);
+            self.forget_claim();
             let first = lock(&self.producer.hub().intake).failure.take();
             first.map_or(error, |first| ClientError::from(first).into())
         })
@@ -210,8 +245,8 @@ impl SoleWriter {
     async fn take(
         &self,
         record: OutgoingRecord<'_>,
-        (offset, condition): (Offset, Condition),
-    ) -> Result<SoleDelivery, ClientError> {
+        condition: Condition,
+    ) -> Result<DeliveryFuture, ClientError> {
         let only = [condition.header()];
         let headers = if record.headers.is_empty() {
             Cow::Borrowed(&only[..])
@@ -221,7 +256,6 @@ impl SoleWriter {
         };
         let mut record = record.partition(self.partition.index).headers(&headers);
         record.topic = &self.partition.topic;
-        let delivery = self.producer.send(record).await?;
-        Ok(SoleDelivery { delivery, offset })
+        self.producer.send(record).await
     }
 }
