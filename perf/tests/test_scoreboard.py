@@ -123,8 +123,8 @@ class Scoreboard(unittest.TestCase):
         self.assertEqual((len(calls), self.pages()), (PEER_ROWS, before))
         self.assertIn(f"{self.runner} aeron request --synced --poll", calls)
         published = " ".join(page.read_text(encoding="utf-8").split())
-        for words in ("both sync; µs at p50 | NATS 2 | our node | 100 | 200 | 0.50 (0.25-0.50) | better |",
-                      "neither syncs; MB/s | NATS 2 | our node | 100 | 200 | 0.50 (0.25-0.50) | worse |",
+        for words in ("both sync; µs at p50 | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | better |",
+                      "neither syncs; MB/s | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | worse |",
                       "Valkey 9 | our node and client | 100 | 200 | 0.50 (0.50-1.11) | inconclusive |",
                       "our node and client; their server and client | 100 | 20.0 | 5.00 (5.00-5.00) | worse |",
                       "busy with other work in: aeron-synced-request-polled,"):
