@@ -60,14 +60,14 @@ section! {
         /// 0 turns that off.
         write_once_bytes_per_second_min: u64 = 8 * MIB, Between(0, 1_024 * GIB), File,
             Tested("bulk_work_has_large_commits_or_a_high_rate");
-        /// The mean number of adjacent bytes that a partition needs to stay in such a file. A cold
-        /// read makes one request for each such run, so raise it for a disk with few IOPS.
-        write_once_run_bytes_min: u64 = 12 << 10, Between(0, GIB), File,
+        /// The mean number of adjacent bytes that a partition needs to stay in such a file. A lone
+        /// cold reader makes one request for each such run, so raise it for a disk with few IOPS.
+        write_once_run_bytes_min: u64 = 6 << 10, Between(0, GIB), File,
             Tested("a_file_is_kept_for_large_commits_of_long_runs");
-        /// Memory that spares the tables of bulk work a merge, which writes their records again.
-        /// Each partition of a table takes 256 bytes. When unset, half of `memtable_bytes`.
+        /// Memory for the indexes of tables from bulk work, in which each partition of a table
+        /// takes 256 bytes. Beyond it, they are merged. When unset, half of `memtable_bytes`.
         unmerged_index_bytes: Option<usize> = None, Between(0, 1 << 40), File,
-            Tested("adopted_tables_are_merged_only_if_their_parts_are_small_and_many");
+            Tested("small_keyed_batches_are_written_once_and_their_index_stays_small");
         /// The bytes of deleted records leave all files within this time.
         erase_deadline_ms: u64 = 86_400_000, Between(2_000, 31_536_000_000), File,
             Tested("deleted_records_leave_every_file_by_the_deadline");

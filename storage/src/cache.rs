@@ -13,12 +13,14 @@
 //! long backlog does not evict the spans that others read repeatedly.
 
 mod policy;
+mod shared;
 
 use std::cell::{Cell, OnceCell, RefCell};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Range;
 use std::rc::Rc;
 use std::sync::Arc;
+use std::time::Duration;
 
 use streambus_shards::disk::{DiskActivity, DiskScheduler, DiskWork};
 use streambus_shards::sync::{Line, Notify};
@@ -27,6 +29,7 @@ use streambus_shards::{BLOCK_BYTES, Buf, Queue, now, sleep, spawn_in};
 use self::policy::Policy;
 use crate::error::StorageError;
 use crate::table::reader::Table;
+use crate::table::runs::whole_runs;
 
 /// Spans that were read ahead and not used yet may fill one part in this many of the cache.
 /// More of them would evict each other.
@@ -35,6 +38,10 @@ const AHEAD_SHARE: usize = 4;
 const NEARLY_FULL_BYTES: usize = 16 << 20;
 /// How many spans are checked for a position. Spans rarely overlap.
 const OVERLAPS_MAX: usize = 4;
+/// The most lone reads of short runs that are remembered. They cover about 10 GiB, and take 1 MiB.
+const LONE_READS_MAX: usize = 16_384;
+/// Shorter runs are copied, because the pages around them would take a third more memory.
+const UNCOPIED_RUN_BYTES_MIN: u64 = 3 * BLOCK_BYTES as u64;
 
 /// How much a lane reads at a time.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -73,6 +80,8 @@ struct CachedSpan {
     load: Rc<BlockLoad>,
     /// Whether it was read ahead, and nobody has asked for it since.
     is_ahead: bool,
+    /// Whether it was read together with other partitions.
+    is_shared: bool,
     /// The position of its last use. A use at the same or an earlier position is a new one. A use
     /// at a later position belongs to the same reader, which continues.
     last_use: Option<u64>,
@@ -90,6 +99,9 @@ struct Spans {
     policy: Policy<SpanKey>,
     ahead_bytes: usize,
     counts: CacheCounts,
+    /// Where consumers have read short runs alone. Also oldest first.
+    lone_reads: BTreeSet<SpanKey>,
+    lone_order: VecDeque<SpanKey>,
 }
 
 /// The cache of one lane.
@@ -137,6 +149,8 @@ impl BlockCache {
             policy: Policy::new(bytes_max),
             ahead_bytes: 0,
             counts: CacheCounts::default(),
+            lone_reads: BTreeSet::new(),
+            lone_order: VecDeque::new(),
         };
         BlockCache {
             spans: RefCell::new(spans),
@@ -218,10 +232,10 @@ impl BlockCache {
         read_end: u64,
         work: DiskWork,
     ) -> Result<Vec<Buf>, StorageError> {
-        let runs = table.run_list().await?;
+        let runs = table.runs(&(range.start..read_end.max(range.end))).await?;
         let mut pieces = Vec::new();
-        if let Some(runs) = &runs {
-            range.end = runs.runs_for(&range).end;
+        if table.is_adopted() {
+            range.end = whole_runs(&runs, &range).end;
         }
         while !range.is_empty() {
             let found = self
@@ -230,9 +244,11 @@ impl BlockCache {
                 .find(table.id(), &(range.start..range.start + 1));
             let load = found.unwrap_or_else(|| {
                 let missing = range.start..read_end.max(range.end);
-                let blocks = runs
-                    .as_ref()
-                    .map_or_else(|| table.blocks_of(&missing), |it| it.runs_for(&missing));
+                let blocks = if table.is_adopted() {
+                    whole_runs(&runs, &missing)
+                } else {
+                    table.blocks_of(&missing)
+                };
                 self.load(table, blocks, work, false)
             });
             let end = load.blocks.end.min(range.end);
@@ -305,39 +321,61 @@ impl BlockCache {
         if bytes <= self.bytes_max() {
             self.spans.borrow_mut().insert(key, &load, is_ahead);
         }
+        let is_lone = work == DiskWork::ColdRead && table.has_short_runs();
+        if is_lone && !self.spans.borrow_mut().note_lone_read(key) {
+            table.reread_bytes.update(|sum| sum + bytes as u64);
+        }
         let wait = self.device.charge(work, bytes as u64, now());
         let this = Rc::clone(self);
         let table = Rc::clone(table);
         let own = Rc::clone(&load);
         let loading = async move {
-            if !wait.is_zero() {
-                sleep(wait).await;
-            }
-            let place = this.line.join();
-            place.first().await;
-            while this.reading.get() >= this.depth().spans {
-                this.read_ended.notified().await;
-            }
-            drop(place);
-            this.reading.set(this.reading.get() + 1);
-            let read = this.read(&table, &own.blocks).await;
-            this.reading.set(this.reading.get() - 1);
-            this.read_ended.notify_all();
+            let read = this.in_turn(wait, this.read(&table, &own.blocks)).await;
             if let Err(error) = &read {
                 tracing::debug!(%error, "a read into the cache failed");
-                this.spans.borrow_mut().remove_if(&key, &own);
             }
-            own.pieces.get_or_init(|| read.ok());
-            own.ended.notify_all();
+            this.end_load(&table, &own, read.ok());
         };
         spawn_in(Queue::ColdRead, loading).detach();
         load
+    }
+
+    /// Runs `read` after `wait`, once few enough others run.
+    async fn in_turn<T>(&self, wait: Duration, read: impl Future<Output = T>) -> T {
+        if !wait.is_zero() {
+            sleep(wait).await;
+        }
+        let place = self.line.join();
+        place.first().await;
+        while self.reading.get() >= self.depth().spans {
+            self.read_ended.notified().await;
+        }
+        drop(place);
+        self.reading.set(self.reading.get() + 1);
+        let read = read.await;
+        self.reading.set(self.reading.get() - 1);
+        self.read_ended.notify_all();
+        read
+    }
+
+    /// Wakes the readers of a load. Without `pieces`, it has failed.
+    fn end_load(&self, table: &Table, load: &Rc<BlockLoad>, pieces: Option<Vec<Buf>>) {
+        if pieces.is_none() {
+            let key = (table.id(), load.blocks.start);
+            self.spans.borrow_mut().remove_if(&key, load);
+        }
+        load.pieces.get_or_init(|| pieces);
+        load.ended.notify_all();
     }
 
     async fn read(&self, table: &Table, blocks: &Range<u64>) -> Result<Vec<Buf>, StorageError> {
         let _reading = self.device.during(DiskActivity::Read);
         let pieces = table.read_pieces(blocks, self.depth().window_bytes).await?;
         self.spans.borrow_mut().counts.read_bytes += blocks.end - blocks.start;
+        let mean = table.mean_run_bytes();
+        if mean.is_some_and(|bytes| bytes < UNCOPIED_RUN_BYTES_MIN) {
+            return Ok(vec![joined(&pieces)]);
+        }
         Ok(pieces)
     }
 }
@@ -379,7 +417,20 @@ impl Spans {
         }
     }
 
-    fn insert(&mut self, key: SpanKey, load: &Rc<BlockLoad>, is_ahead: bool) {
+    /// Remembers a lone read of short runs. Returns whether it is the first of these.
+    fn note_lone_read(&mut self, key: SpanKey) -> bool {
+        if !self.lone_reads.insert(key) {
+            return false;
+        }
+        self.lone_order.push_back(key);
+        let is_full = self.lone_order.len() > LONE_READS_MAX;
+        if let Some(oldest) = self.lone_order.pop_front_if(|_| is_full) {
+            self.lone_reads.remove(&oldest);
+        }
+        true
+    }
+
+    fn insert(&mut self, key: SpanKey, load: &Rc<BlockLoad>, is_ahead: bool) -> &mut CachedSpan {
         self.remove(&key); // A shorter span that begins at the same block.
         let bytes = memory(&load.blocks);
         for evicted in self.policy.insert(key, bytes) {
@@ -389,9 +440,10 @@ impl Spans {
         let span = CachedSpan {
             load: Rc::clone(load),
             is_ahead,
+            is_shared: false,
             last_use: None,
         };
-        self.by_place.insert(key, span);
+        self.by_place.entry(key).or_insert(span)
     }
 
     fn remove(&mut self, key: &SpanKey) {
@@ -416,6 +468,12 @@ impl Spans {
 fn memory(blocks: &Range<u64>) -> usize {
     let bytes = usize::try_from(blocks.end - blocks.start).expect("ranges fit memory");
     bytes.next_multiple_of(BLOCK_BYTES)
+}
+
+/// A copy of the pieces that takes no more memory than their bytes.
+pub(crate) fn joined(pieces: &[Buf]) -> Buf {
+    let slices: Vec<&[u8]> = pieces.iter().map(Buf::as_ref).collect();
+    Buf::from(slices.concat())
 }
 
 /// The bytes of `range`, from pieces that begin at `position`.

@@ -27,8 +27,9 @@ pub struct AdoptionRules {
     /// From this rate on, a sixteenth of that size is enough, if new files prove quick. Flushes
     /// would run all the time then. 0 for no such rate.
     pub bytes_per_second_min: u64,
-    /// A partition stays in the file if it has this many adjacent bytes on average. A cold read
-    /// makes a request for each such run. Java's batches have up to 16 KiB.
+    /// A partition stays in the file if it has this many adjacent bytes on average. A lone reader
+    /// makes a request for each such run. Java's keyed batches have about half of their 16 KiB. A
+    /// table with runs below twice this size is sorted if lone readers return to it.
     pub run_bytes_min: u64,
     /// The least share of the batches that stay, in percent. The others are flushed as usual.
     pub percent_min: u64,
@@ -39,7 +40,7 @@ impl Default for AdoptionRules {
         AdoptionRules {
             commit_bytes_min: 256 << 10,
             bytes_per_second_min: 8 << 20,
-            run_bytes_min: 12 << 10,
+            run_bytes_min: 6 << 10,
             percent_min: 85,
         }
     }
@@ -59,9 +60,10 @@ impl AdoptionRules {
 /// * `memtables_frozen_max` + 2 memtables of `memtable_bytes`. One is filling, and one may grow
 ///   further while it waits to be frozen.
 /// * `memtables_kept_bytes`, and one more memtable while the oldest ones are freed.
-/// * `cache_bytes`, and 16 MiB for the run lists of adopted tables.
+/// * `cache_bytes`, and 24 MiB for the run lists of adopted tables and merged indexes.
 /// * The indexes of its tables, of which `unmerged_index_bytes` save merges.
-/// * 256 KiB for each table of a merge, and up to 2 MiB for its output.
+/// * 256 KiB for each table of a merge, and up to 2 MiB for its output. 32 bytes for each run of
+///   the tables whose indexes are being merged: up to 22 MiB.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
 /// * 128 MiB for a cleaning. Few keys take next to nothing, and 30 million take 35 MiB.
 /// * 16 MiB on each core that are ready for the next commits, and what readers still use.
@@ -115,7 +117,8 @@ pub struct LaneConfig {
     /// Merges write at most this share of the flushed bytes, in percent. The last merge may exceed
     /// it.
     pub merge_budget_percent: u64,
-    /// Memory for the indexes of tables from bulk work that are due for a merge, and are spared.
+    /// Memory for the indexes of tables from bulk work. Beyond it, the indexes of adopted tables
+    /// are merged. The other tables may take as much, and are then merged themselves.
     pub unmerged_index_bytes: usize,
     /// The most keys that a cleaning has in memory, at about 35 bytes each. It writes the others to
     /// a file.

@@ -113,6 +113,14 @@ impl StorageError {
         }
     }
 
+    /// The file that could not be read or written, if the disk has failed or is damaged.
+    pub(crate) fn failed_file(&self) -> Option<&Path> {
+        match self {
+            StorageError::Corrupt { file, .. } | StorageError::Disk { file, .. } => Some(file),
+            _ => None,
+        }
+    }
+
     /// Whether the call may succeed when there is free space.
     pub fn is_no_space(&self) -> bool {
         matches!(self, StorageError::NoSpace { .. })

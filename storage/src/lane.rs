@@ -6,7 +6,7 @@
 //! A lane has six tasks. One in `commit` writes commits, and two in `prepare` get files and
 //! memory ready. The fourth is `keep`, which does one thing at a time, in this order:
 //! `flush` writes frozen memtables into tables, `collect` deletes tables and WAL files that are no
-//! longer needed, `clean` compacts partitions by key, and `merge` and `gather` take turns to
+//! longer needed, `clean` compacts partitions by key, and `indexes`, `merge` and `gather`
 //! combine tables. The fifth is `scrub`, which verifies tables. The sixth is `delete`, which frees
 //! large files piece by piece.
 
@@ -22,6 +22,7 @@ mod drops;
 mod erase;
 mod flush;
 mod gather;
+mod indexes;
 mod keep;
 mod lookup;
 mod memtables;
@@ -39,6 +40,7 @@ mod replace;
 mod restore;
 mod retention;
 mod scrub;
+mod sharing;
 mod space;
 mod state;
 mod tables;
@@ -350,6 +352,8 @@ impl Lane {
             wal_bytes: wal_files * state.config.wal_file_bytes,
             partitions: state.partitions.len() as u64,
             table_read_bytes: cache.read_bytes,
+            device_reads: self.table_files.requests.get(),
+            device_read_bytes: self.table_files.requested_bytes.get(),
             cache_hits: cache.hits,
             cache_misses: cache.misses,
             cache_bytes: cache.bytes,

@@ -11,11 +11,16 @@
 //! adopted table (`lane/adopt.rs`). That needs the formats of cluster version 3, which a lane takes
 //! when its owner allows them ([`Lane::tend`]). It writes a manifest of version 5 first.
 //!
+//! Each partition of a table takes memory, so a long history has its tables merged. From cluster
+//! version 6 on, adopted tables stay as they are, and only their indexes are merged
+//! (`table/merged.rs`). Readers of many partitions share the reads of such files
+//! (`lane/sharing.rs`).
+//!
 //! | To find out | Look in |
 //! |---|---|
 //! | what a caller can do | [`Lane`] |
 //! | how a batch passes through a lane | `lane/state.rs`, and its parts: `lane/wal.rs`, `lane/memtables.rs`, `lane/tables.rs`, `lane/partitions.rs`, `lane/space.rs` |
-//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `merge.rs`, `gather.rs`), `lane/delete.rs`, `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs` |
+//! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `indexes.rs`, `merge.rs`, `gather.rs`), `lane/delete.rs`, `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs`, `lane/sharing.rs` |
 //! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/load.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
 //! | batches that are acknowledged before their commit | `lane/buffering.rs`, `wal/crash_buffer.rs` |
@@ -24,8 +29,9 @@
 //!
 //! Random histories test the lane against a reference: `lane/tests/model.rs` on a real disk,
 //! `lane/tests/power.rs` and `lane/tests/histories.rs` on a simulated one. The last one also covers
-//! cleaning, transactions, look-ups, replicas and truncations. `offline/tests/histories.rs` damages
-//! a lane after a short history, and repairs it. `cargo test` runs a few dozen seeds of each, and
+//! cleaning, transactions, look-ups, replicas, truncations, and merged indexes that are lost or
+//! damaged. `offline/tests/histories.rs` damages a lane after a short history, and repairs it.
+//! `cargo test` runs a few dozen seeds of each, and
 //! `STREAMBUS_HISTORIES=2000 cargo test -p streambus-storage histories` runs more.
 //!
 //! All numbers on disk are little-endian, except those in batches, which have Kafka's format.
@@ -139,6 +145,33 @@
 //! Positions in the footer count the bytes of the runs in their order. A run is a block of notes,
 //! or batches with only the WAL's record headers between them. Its CRC covers the notes, or the
 //! headers of the batches. A shadow is a partition with batches in the file that are in no run.
+//!
+//! # Merged index, version 1: `index-<id>.idx`
+//!
+//! ```text
+//! | a copy of each member's footer | pages | head | trailer |    each padded to 4096
+//!
+//! page     runs u32, then for each, in the order of a sorted table of all members:
+//!            first offset i64 (-1: notes), number of the member u32, position in it u32,
+//!            bytes u32, position in its file u32, bytes there u32, its crc u32
+//!          zeros, crc u32 at 4092
+//! head     members u32 (up to 64), then for each, by id: id u64, file bytes u64,
+//!            sequence end u64, merges u32, time i64, data bytes u64, block bytes u32,
+//!            the copy of its footer: position u64, bytes u32, crc u32
+//!          position of the pages u64,
+//!          pages u32, then for each: the position of its first run in the table u64
+//!          parts u32, then for each: a bit for each member that has a part in it u64
+//!          a footer as in version 4, with the sums of the members in place of the run list
+//! trailer  magic "SBIX" u32, version u16, 0 u16, the head: position u64, bytes u32, crc u32
+//! ```
+//!
+//! The members are adopted tables, and the index takes its id from those of tables. A partition has
+//! several parts if its offsets have a gap, or if an earlier member has notes that are needed. The
+//! CRC of a page covers the position of its first run, in place of its own.
+//!
+//! No manifest names an index. A start uses it if the manifest's entries equal its members, and
+//! deletes it otherwise. A truncation within an index gives each member's part the same offset in
+//! the manifest, which may be after the end of that part.
 //!
 //! # Manifest, versions 4 and 5: `MANIFEST`
 //!

@@ -46,7 +46,7 @@ pub(crate) struct TableEntry {
     /// ascending order.
     pub(crate) replaced_parts: Vec<u32>,
     /// The parts of truncated logs: the number of the part, and the offset before which it is still
-    /// valid.
+    /// valid. For a member of a merged index, that offset may be after the part's end.
     pub(crate) clipped_parts: Vec<(u32, Offset)>,
     /// The time of the last append, in ms since 1970. `None` if an earlier build wrote the
     /// manifest. Then the lane stores the time at which it opens the table.

@@ -14,6 +14,9 @@
 //! Most tables of bulk work read well as they are, so their merges only save memory. The oldest
 //! ones are spared, as far as a budget of memory allows. When retention deletes those, later ones
 //! take their place. So a budget for half of the history saves half of the merges.
+//!
+//! From cluster version 6 on, adopted tables that are needed as a whole are not merged at all. Only
+//! their indexes are, in the order of [`IndexQueue`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -28,6 +31,9 @@ pub(crate) const MERGES_MAX: u32 = 4;
 const BACKLOG_MAX: usize = 16;
 /// The memory for one partition of a table: its part, an entry of its index, and its range.
 pub(crate) const PART_MEMORY_BYTES: usize = 256;
+
+/// The most tables of a merged index. Each of its parts has a bit for each.
+pub(crate) const INDEX_MEMBERS_MAX: usize = 64;
 
 /// The facts about a table that decide its merges.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -232,6 +238,64 @@ impl MergeQueue {
     }
 }
 
+/// The tables whose indexes may be merged.
+///
+/// Half of the budget spares the oldest ones, which retention deletes next. The other half lets
+/// newer ones wait for each other, because an index of more tables saves more memory.
+#[derive(Debug)]
+pub(crate) struct IndexQueue {
+    rules: MergeRules,
+    /// The number of parts of each table, by id.
+    tables: BTreeMap<u64, usize>,
+    /// The sum of those parts.
+    parts: usize,
+}
+
+impl IndexQueue {
+    pub(crate) fn new(rules: MergeRules) -> IndexQueue {
+        IndexQueue {
+            rules,
+            tables: BTreeMap::new(),
+            parts: 0,
+        }
+    }
+
+    pub(crate) fn insert(&mut self, id: u64, parts: usize) {
+        let before = self.tables.insert(id, parts);
+        assert!(before.is_none(), "table {id} is queued twice");
+        self.parts += parts;
+    }
+
+    /// Returns whether the table was queued.
+    pub(crate) fn remove(&mut self, id: u64) -> bool {
+        let parts = self.tables.remove(&id);
+        self.parts -= parts.unwrap_or(0);
+        parts.is_some()
+    }
+
+    pub(crate) fn contains(&self, id: u64) -> bool {
+        self.tables.contains_key(&id)
+    }
+
+    /// The members of the next merged index, oldest first, among the tables that `is_free` selects.
+    pub(crate) fn plan(&self, is_free: impl Fn(u64) -> bool) -> Option<Vec<u64>> {
+        let half = self.rules.spared_parts / 2;
+        let members_max = self.rules.fan_in.pow(2).min(INDEX_MEMBERS_MAX);
+        let mut left = self.parts;
+        let unspared = self.tables.iter().rev().take_while(|(_, parts)| {
+            let is_beyond = left > half;
+            left -= **parts;
+            is_beyond
+        });
+        let free = unspared.filter(|(id, _)| is_free(**id));
+        let chosen: Vec<_> = free.take(members_max).collect();
+        let parts: usize = chosen.iter().map(|(_, parts)| **parts).sum();
+        let is_full = parts >= half && chosen.len() >= self.rules.fan_in;
+        (is_full || chosen.len() == members_max)
+            .then(|| chosen.iter().rev().map(|(id, _)| **id).collect())
+    }
+}
+
 /// How many bytes merges may write now: `percent` of the flushed bytes, plus `burst`, minus the
 /// bytes that were already merged. This keeps the write amplification of merges below `percent` /
 /// 100.
@@ -390,6 +454,30 @@ pub(crate) mod tests {
             assert!(tables.len() < 100 + rules.fan_in);
         }
         assert!((900..=1_000).contains(&merged), "{merged}");
+    }
+
+    #[test]
+    fn indexes_are_merged_beyond_half_of_the_budget() {
+        // The budget in parts, the number of tables of ten parts, and the ids of the members.
+        let cases = [
+            (0, 3, None),
+            (0, 4, Some(1..=4)),
+            (0, 30, Some(15..=30)),
+            (120, 11, None),
+            (120, 12, Some(7..=12)),
+            (1_000, 65, None),
+            (1_000, 66, Some(51..=66)),
+        ];
+        for (spared_parts, count, expected) in cases {
+            let mut queue = IndexQueue::new(MergeRules {
+                spared_parts,
+                ..RULES
+            });
+            (1..=count).for_each(|id| queue.insert(id, 10));
+            let expected: Option<Vec<u64>> = expected.map(Iterator::collect);
+            assert_eq!(queue.plan(|_| true), expected, "{spared_parts}, {count}");
+            assert_eq!(queue.plan(|id| id > count - 3), None);
+        }
     }
 
     #[test]

@@ -5,6 +5,7 @@
 //! wal-<epoch, 16 hex>.log    a WAL file with its epoch; renamed when it is reused
 //! table-<id, 16 hex>.tbl     a sorted table; never changes once it has this name
 //! catalog-<id, 16 hex>.lst   the tables that the manifest does not repeat
+//! index-<id, 16 hex>.idx     the merged index of some tables; may be deleted
 //! *.new                      incomplete, unless it is a table that the manifest names
 //! RESERVE                    space for the manifest that allows deleting tables on a full disk
 //! quarantine/                files that do not belong to the lane
@@ -37,6 +38,9 @@ pub(crate) enum FileKind {
     Catalog {
         id: u64,
     },
+    Index {
+        id: u64,
+    },
     /// The process ended before it renamed the file. Nothing refers to it.
     Incomplete,
     Quarantine,
@@ -65,6 +69,8 @@ impl FileKind {
             FileKind::Table { id }
         } else if let Some(id) = number(name, "catalog-", ".lst") {
             FileKind::Catalog { id }
+        } else if let Some(id) = number(name, "index-", ".idx") {
+            FileKind::Index { id }
         } else if number(name, "wal-", ".new")
             .or(number(name, "table-", ".new"))
             .is_some()
@@ -96,6 +102,10 @@ pub(crate) fn catalog(id: u64) -> String {
     format!("catalog-{id:016x}.lst")
 }
 
+pub(crate) fn index(id: u64) -> String {
+    format!("index-{id:016x}.idx")
+}
+
 fn number(name: &str, prefix: &str, suffix: &str) -> Option<u64> {
     let digits = name.strip_prefix(prefix)?.strip_suffix(suffix)?;
     let lower_hex = |byte: u8| byte.is_ascii_digit() || (b'a'..=b'f').contains(&byte);
@@ -117,6 +127,7 @@ mod tests {
             FileKind::of(&table(u64::MAX)),
             FileKind::Table { id: u64::MAX }
         );
+        assert_eq!(FileKind::of(&index(7)), FileKind::Index { id: 7 });
         assert_eq!(FileKind::of(MANIFEST), FileKind::Manifest);
         assert_eq!(FileKind::of(QUARANTINE), FileKind::Quarantine);
         assert_eq!(FileKind::of(RESERVE), FileKind::Reserve);

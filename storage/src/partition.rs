@@ -100,6 +100,38 @@ impl TableRange {
         }
     }
 
+    /// What retention deletes as a whole, from `from` on: the range, or each stride of a merged
+    /// index, whose tables are deleted one by one. Bytes before `from` do not count.
+    fn units(&self, from: Offset) -> impl Iterator<Item = RetentionUnit> + Clone {
+        let part = self.part();
+        let passed = if self.start < from {
+            part.bytes_before(from)
+        } else {
+            0
+        };
+        let is_merged = self.table.merged().is_some();
+        let whole = (!is_merged).then(|| RetentionUnit {
+            end: self.end,
+            bytes: self.batch_bytes() - passed,
+            max_timestamp: part.max_timestamp,
+        });
+        let entries = is_merged.then(|| {
+            let (first, _) = part.index_before(from);
+            part.index.iter().enumerate().skip(first)
+        });
+        let entries = entries.into_iter().flatten();
+        let valid = entries.take_while(|(_, entry)| entry.offset < self.end);
+        let strides = valid.map(move |(at, entry)| {
+            let next = part.index.get(at + 1);
+            RetentionUnit {
+                end: next.map_or(self.end, |next| next.offset.min(self.end)),
+                bytes: part.stride_end(at) - entry.position.max(part.position + passed),
+                max_timestamp: entry.max_timestamp,
+            }
+        });
+        whole.into_iter().chain(strides)
+    }
+
     /// The bytes that are needed when the log is empty: only the notes.
     pub(crate) fn note_bytes(&self) -> PartBytes {
         PartBytes {
@@ -636,18 +668,10 @@ impl Partition {
             )
         };
         let passed = self.ranges.partition_point(|range| range.end <= from);
-        let tables = self.ranges.iter().skip(passed).map(move |range| {
-            let before = if range.start < from {
-                range.part().bytes_before(from)
-            } else {
-                0
-            };
-            unit(
-                range.end,
-                range.batch_bytes() - before,
-                range.part().max_timestamp,
-                range.table.written_ms(),
-            )
+        let tables = self.ranges.iter().skip(passed).flat_map(move |range| {
+            let written_ms = range.table.written_ms();
+            let units = range.units(from);
+            units.map(move |it| unit(it.end, it.bytes, it.max_timestamp, written_ms))
         });
         let memory = self
             .mem

@@ -50,6 +50,7 @@ pub(crate) fn place(batch: &mut [u8], base_offset: Offset, leader_epoch: LeaderE
 /// Lets a lane take the formats of cluster version 3.
 pub(crate) const WRITE_ONCE: LaneConditions = LaneConditions {
     may_write_once: true,
+    may_merge_indexes: false,
     is_short_of_space: false,
     dead_percent_max: None,
     free_bytes_min: 0,

@@ -25,8 +25,12 @@ pub struct LaneStats {
     pub rewritten_bytes: u64,
     /// Merges of several tables.
     pub merges: u64,
-    /// Bytes that merges wrote into tables.
+    /// Bytes that merges wrote into tables, and into merged indexes.
     pub merged_bytes: u64,
+    /// Merges of only the indexes of several tables.
+    pub index_merges: u64,
+    /// Merged indexes that were split into their tables again.
+    pub index_splits: u64,
     /// Key compactions of a partition.
     pub cleanings: u64,
     /// Bytes that key compactions wrote into tables.
@@ -39,6 +43,10 @@ pub struct LaneStats {
     pub manifest_bytes: u64,
     /// Bytes read from tables.
     pub table_read_bytes: u64,
+    /// Requests to the device for all reads of tables, their run lists and merged indexes.
+    pub device_reads: u64,
+    /// The bytes of these requests.
+    pub device_read_bytes: u64,
     /// Reads of tables that were served from the cache.
     pub cache_hits: u64,
     /// Reads of tables that had to read the disk.

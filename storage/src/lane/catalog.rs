@@ -80,9 +80,7 @@ impl Lane {
             .tables
             .end_catalog(written.is_ok().then_some(id));
         if written.is_err() {
-            let mut state = self.state.borrow_mut();
-            let rest = state.config.no_space_retry;
-            state.space.rest_merges(now() + rest);
+            self.rest_merges();
         }
         // The next start deletes a catalog that stays behind here.
         let unneeded = match written {

@@ -27,6 +27,7 @@ use crate::clean::CleanPolicy;
 use crate::error::StorageError;
 use crate::partition::TableRange;
 use crate::table::cursor::TableCursors;
+use crate::table::reader::Table;
 use crate::table::writer::TableWriter;
 
 /// A table takes more partitions until they have cost this many times as much as a manifest.
@@ -56,12 +57,8 @@ impl CleanRun {
 
     /// The table that could not be read, if that is the error.
     pub(super) fn unreadable(&self, error: &StorageError) -> Option<u64> {
-        let (StorageError::Corrupt { file, .. } | StorageError::Disk { file, .. }) = error else {
-            return None;
-        };
-        let mut ranges = self.job.as_ref()?.ranges();
-        let range = ranges.find(|range| range.table.path() == file)?;
-        Some(range.table.id())
+        let ranges = self.job.as_ref()?.ranges();
+        Table::unreadable(ranges.map(|range| &range.table), error)
     }
 }
 

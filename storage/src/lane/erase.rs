@@ -12,7 +12,7 @@ use streambus_shards::disk::DiskWork;
 use streambus_shards::{Instant, disk, now};
 
 use super::Lane;
-use super::merge::MergeJob;
+use super::keep::Work;
 use super::state::State;
 use crate::error::StorageError;
 use crate::table::adopted::Shadow;
@@ -32,11 +32,31 @@ pub(super) struct Sweeps {
     /// The first table that was begun after the sweep. It would never end if it took its own
     /// outputs while deletions go on.
     end_table: Option<u64>,
+    /// The members of the merged indexes that were split during the sweep. They come first.
+    members: Vec<u64>,
 }
 
 impl Sweeps {
     pub(super) fn is_under_way(&self) -> bool {
         self.next_table.is_some()
+    }
+
+    /// Whether the current sweep will still look at the table.
+    pub(super) fn awaits(&self, id: u64) -> bool {
+        let is_ahead = self.next_table.is_some_and(|next| next <= id);
+        self.members.contains(&id) || (is_ahead && self.end_table.is_none_or(|end| id < end))
+    }
+
+    /// Adds the members of a merged index to the current sweep, which may have passed their ids.
+    pub(super) fn include(&mut self, members: impl Iterator<Item = u64>) {
+        if self.is_under_way() {
+            self.members.extend(members);
+        }
+    }
+
+    /// Has the next sweep run, even if nothing is deleted until then.
+    pub(super) fn repeat(&mut self) {
+        self.swept = None;
     }
 }
 
@@ -60,14 +80,18 @@ impl State {
 
 impl Lane {
     /// Looks at the next table of a sweep. Returns its rewrite, if it has deleted records.
-    pub(super) async fn sweep_step(&self) -> Option<MergeJob> {
+    pub(super) async fn sweep_step(&self) -> Option<Work> {
         let table = {
             let State { tables, sweeps, .. } = &mut *self.state.borrow_mut();
             let end = *sweeps.end_table.get_or_insert(tables.next_id());
-            let next = tables.first_from(sweeps.next_table.take()?);
-            let table = &next.filter(|live| live.table.id() < end)?.table;
-            sweeps.next_table = Some(table.id() + 1);
-            Rc::clone(table)
+            if let Some(member) = sweeps.members.pop() {
+                Rc::clone(&tables.get(member)?.table)
+            } else {
+                let next = tables.first_from(sweeps.next_table.take()?);
+                let table = &next.filter(|live| live.table.id() < end)?.table;
+                sweeps.next_table = Some(table.id() + 1);
+                Rc::clone(table)
+            }
         };
         let found = self.has_deleted_records(&table).await;
         let mut state = self.state.borrow_mut();
@@ -81,12 +105,12 @@ impl Lane {
         let obstacle = match found {
             Ok(false) => return None,
             Ok(true) if live.unreadable => "the table is damaged".to_owned(),
-            Ok(true) if fits() => return Some(state.rewriting(live)),
+            Ok(true) if table.merged().is_some() || fits() => return Some(state.rewriting(live)),
             Ok(true) => format!("the disk has less than {needed} bytes free"),
             Err(error) => error.to_string(),
         };
         tracing::warn!(file = %table.path().display(), obstacle, "deleted records may stay in a table past storage.erase_deadline_ms; the next sweep tries again");
-        state.sweeps.swept = None;
+        state.sweeps.repeat();
         None
     }
 
@@ -118,6 +142,24 @@ impl Lane {
                 return Ok(true);
             }
         }
+        let Some(index) = table.merged() else {
+            return self.has_deleted_shadows(table, sequence_end).await;
+        };
+        for member in &index.members {
+            let sequence_end = member.entry.sequence_end;
+            let member = table.open_member(member).await?;
+            if self.has_deleted_shadows(&member, sequence_end).await? {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    async fn has_deleted_shadows(
+        &self,
+        table: &Table,
+        sequence_end: u64,
+    ) -> Result<bool, StorageError> {
         let Some(list) = table.run_list().await? else {
             return Ok(false);
         };

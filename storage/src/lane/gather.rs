@@ -17,6 +17,7 @@ use crate::error::StorageError;
 use crate::merge::MERGES_MAX;
 use crate::partition::TableRange;
 use crate::table::cursor::TableCursor;
+use crate::table::reader::Table;
 use crate::table::writer::TableWriter;
 
 /// Adjacent ranges of a partition that are copied into one table.
@@ -37,13 +38,7 @@ pub(super) struct GatherJob {
 impl GatherJob {
     /// The table that could not be read, if that is the error.
     pub(super) fn unreadable(&self, error: &StorageError) -> Option<u64> {
-        let (StorageError::Corrupt { file, .. } | StorageError::Disk { file, .. }) = error else {
-            return None;
-        };
-        let mut tables = self.ranges.iter().map(|range| &range.table);
-        tables
-            .find(|table| table.path() == file)
-            .map(|table| table.id())
+        Table::unreadable(self.ranges.iter().map(|range| &range.table), error)
     }
 
     /// Copies the batches of one read. Returns whether there are more.
@@ -123,9 +118,7 @@ impl Lane {
     /// Abandons the gathering and deletes its file.
     pub(super) async fn abandon_gathering(&self, gathering: GatherJob) {
         self.abandon_tables(gathering.unpublished.as_slice()).await;
-        let mut state = self.state.borrow_mut();
-        let rest = state.config.no_space_retry;
-        state.space.rest_merges(now() + rest);
+        self.rest_merges();
     }
 
     async fn end_gathering(

@@ -15,6 +15,7 @@ use super::Lane;
 use super::clean::CleanRun;
 use super::flush::flushable;
 use super::gather::GatherJob;
+use super::indexes::{IndexMerge, IndexSplit};
 use super::merge::MergeJob;
 use crate::error::StorageError;
 
@@ -22,16 +23,18 @@ use crate::error::StorageError;
 const FLUSH_LOOK: Duration = Duration::from_millis(2);
 
 /// Work that is done in steps. There is only one at a time.
-enum Work {
+pub(super) enum Work {
     Merge(Box<MergeJob>),
     Clean(Box<CleanRun>),
     Gather(Box<GatherJob>),
+    Index(Box<IndexMerge>),
+    Split(Box<IndexSplit>),
 }
 
 impl Work {
     fn name(&self) -> &'static str {
         match self {
-            Work::Merge(_) | Work::Gather(_) => "merge",
+            Work::Merge(_) | Work::Gather(_) | Work::Index(_) | Work::Split(_) => "merge",
             Work::Clean(_) => "clean",
         }
     }
@@ -40,7 +43,8 @@ impl Work {
     fn gives_back(&self) -> bool {
         match self {
             Work::Merge(merging) => merging.gives_back(),
-            Work::Clean(_) | Work::Gather(_) => false,
+            Work::Split(_) => true,
+            Work::Clean(_) | Work::Gather(_) | Work::Index(_) => false,
         }
     }
 }
@@ -112,6 +116,7 @@ impl Lane {
             return Ok(true);
         }
         self.remove_spare_files().await?;
+        self.tend_indexes().await;
         self.take_formats().await?;
         if self.renew_catalog().await? || self.mend().await? {
             return Ok(true);
@@ -133,7 +138,8 @@ impl Lane {
                 let Some(rewrite) = Box::pin(self.sweep_step()).await else {
                     return Ok(true);
                 };
-                (keeper.work, keeper.swept_last) = (Some(Work::Merge(Box::new(rewrite))), true);
+                keeper.work = Some(rewrite);
+                keeper.swept_last = true;
             }
             keeper.began = Some((now(), self.rewritten_bytes()));
             match &keeper.work {
@@ -180,10 +186,15 @@ impl Lane {
     /// Chooses the next work. Rewrites that free space come first. Cleanings and merges take turns,
     /// because there may always be another partition to clean.
     async fn begin_work(&self, cleaned_last: bool) -> Option<Work> {
-        let merge = |merging| Work::Merge(Box::new(merging));
-        let rewrite = self.begin_rewrite().await.map(merge);
+        let rewrite = self.begin_rewrite().await;
+        let indexing = || Some(Work::Index(Box::new(self.begin_index_merge()?)));
+        let merge = || Some(Work::Merge(Box::new(self.begin_merge()?)));
         let gathering = || Some(Work::Gather(Box::new(self.begin_gathering()?)));
-        let merging = || self.begin_merge().map(merge).or_else(gathering);
+        let sorting = || self.begin_sorting();
+        let merging = || {
+            let due = indexing().or_else(merge);
+            due.or_else(sorting).or_else(gathering)
+        };
         let cleaning = || Some(Work::Clean(Box::new(self.begin_cleaning()?)));
         if cleaned_last {
             rewrite.or_else(merging).or_else(cleaning)
@@ -199,6 +210,8 @@ impl Lane {
             Some(Work::Merge(merging)) => self.merge_step(merging).await,
             Some(Work::Clean(cleaning)) => self.clean_step(cleaning).await,
             Some(Work::Gather(gathering)) => self.gather_step(gathering).await,
+            Some(Work::Index(indexing)) => Box::pin(self.index_step(indexing)).await,
+            Some(Work::Split(split)) => Ok(Box::pin(self.split_step(split)).await),
         };
         let error = match stepped {
             Ok(true) => return Ok(true),
@@ -209,7 +222,8 @@ impl Lane {
             Err(error) => error,
         };
         let unreadable = match work {
-            None => None,
+            None | Some(Work::Split(_)) => None,
+            Some(Work::Index(indexing)) => indexing.unreadable(&error),
             Some(Work::Merge(merging)) => merging.unreadable(&error),
             Some(Work::Clean(cleaning)) => cleaning.unreadable(&error),
             Some(Work::Gather(gathering)) => gathering.unreadable(&error),
@@ -235,7 +249,8 @@ impl Lane {
 
     async fn abandon(&self, work: Option<Work>) {
         match work {
-            None => {}
+            None | Some(Work::Split(_)) => {}
+            Some(Work::Index(indexing)) => self.abandon_index_merge(*indexing).await,
             Some(Work::Merge(merging)) => self.abandon_merge(*merging).await,
             Some(Work::Clean(cleaning)) => self.abandon_cleaning(*cleaning).await,
             Some(Work::Gather(gathering)) => self.abandon_gathering(*gathering).await,
@@ -275,8 +290,7 @@ impl Lane {
             return Ok(());
         }
         if keeper.work.is_none() {
-            let rewrite = self.begin_rewrite().await;
-            keeper.work = rewrite.map(|merging| Work::Merge(Box::new(merging)));
+            keeper.work = self.begin_rewrite().await;
         }
         keeper.flush_waits = keeper.work.is_some();
         if !keeper.flush_waits {

@@ -17,6 +17,9 @@ use streambus_proto::records::BatchHeader;
 use streambus_shards::{disk, now};
 
 use super::Lane;
+use super::indexes::IndexSplit;
+use super::keep::Work;
+use super::reclaim::ROUND_GRACE;
 use super::state::State;
 use super::tables::LiveTable;
 use crate::error::StorageError;
@@ -96,12 +99,7 @@ impl MergeJob {
 
     /// The input that could not be read, if that is the error.
     pub(super) fn unreadable(&self, error: &StorageError) -> Option<u64> {
-        let (StorageError::Corrupt { file, .. } | StorageError::Disk { file, .. }) = error else {
-            return None;
-        };
-        let mut inputs = self.inputs.iter();
-        let input = inputs.find(|input| input.table().path() == file)?;
-        Some(input.table().id())
+        Table::unreadable(self.inputs.iter().map(TableCursor::table), error)
     }
 }
 
@@ -113,10 +111,59 @@ impl Lane {
             return None;
         }
         let merge = state.tables.merge_due(state.merge_budget())?;
-        // Inputs and outputs exist at the same time, and the WAL must still have space.
-        let needed = merge.bytes + 2 * state.config.wal_file_bytes;
-        let enough = disk::free_bytes(&self.dir).is_ok_and(|free| free > needed);
-        enough.then(|| state.merging(MergePurpose::Merge, &merge.tables, merge.merges))
+        // A round of retention takes a table out of the queue for indexes before it deletes it.
+        let is_expiring = |id: &u64| {
+            let live = state.tables.get(*id).filter(|live| live.table.is_adopted());
+            let since = live.and_then(|live| live.expiring_since);
+            since.is_some_and(|since| since.elapsed() < ROUND_GRACE)
+        };
+        let must_wait = state.tables.merges_indexes() && merge.tables.iter().any(is_expiring);
+        (!must_wait && self.has_room_for(merge.bytes))
+            .then(|| state.merging(MergePurpose::Merge, &merge.tables, merge.merges))
+    }
+
+    /// Whether inputs and outputs fit at the same time, and the WAL still has space.
+    fn has_room_for(&self, bytes: u64) -> bool {
+        let needed = bytes + 2 * self.state.borrow().config.wal_file_bytes;
+        disk::free_bytes(&self.dir).is_ok_and(|free| free > needed)
+    }
+
+    /// Has a table sorted if half of a partition's short runs in it were read alone for a second
+    /// time. Such a reader makes a request for each run, and a sorted table spares it nearly all.
+    pub(super) fn sort_if_reread(&self, table: &Table) {
+        let part_bytes = table.footer.data_bytes / table.footer.parts.len() as u64;
+        if table.reread_bytes.get() <= part_bytes / 2 {
+            return;
+        }
+        table.reread_bytes.set(0);
+        let mut state = self.state.borrow_mut();
+        let limits = table.mean_run_bytes().zip(state.config.adoption);
+        if limits.is_some_and(|(mean, rules)| mean < 2 * rules.run_bytes_min) {
+            state.tables.note_reread(table.id());
+            self.keeper_wake.notify_one();
+        }
+    }
+
+    /// Begins to sort the next such table.
+    pub(super) fn begin_sorting(&self) -> Option<Work> {
+        let state = self.state.borrow();
+        let live = state.tables.first_reread()?;
+        let bytes = live.copied_bytes();
+        if live.table.merged().is_some() {
+            return Some(state.rewriting(live));
+        }
+        let may_write = bytes <= state.merge_budget() && !state.space.merges_rest(now());
+        (may_write && self.has_room_for(bytes)).then(|| {
+            let sorting = state.merging(MergePurpose::Merge, &[live.table.id()], 0);
+            Work::Merge(Box::new(sorting))
+        })
+    }
+
+    /// Lets merges pause after one has failed.
+    pub(super) fn rest_merges(&self) {
+        let mut state = self.state.borrow_mut();
+        let rest = state.config.no_space_retry;
+        state.space.rest_merges(now() + rest);
     }
 
     /// Does one step. Returns whether there are more. Abandon the merge after an error.
@@ -136,10 +183,8 @@ impl Lane {
             ..
         } = merging;
         self.abandon_tables(&unpublished).await;
-        let mut state = self.state.borrow_mut();
         if purpose == MergePurpose::Merge {
-            let rest = state.config.no_space_retry;
-            state.space.rest_merges(now() + rest);
+            self.rest_merges();
         }
     }
 
@@ -370,14 +415,18 @@ impl State {
         )
     }
 
-    /// Creates the rewrite of a table.
-    pub(super) fn rewriting(&self, live: &LiveTable) -> MergeJob {
+    /// Creates the rewrite of a table. A merged index is split, and then its members are rewritten.
+    pub(super) fn rewriting(&self, live: &LiveTable) -> Work {
+        if live.table.merged().is_some() {
+            return Work::Split(Box::new(IndexSplit::of(&live.table)));
+        }
         let merges = if live.table.is_adopted() {
             0
         } else {
             live.merges
         };
-        self.merging(MergePurpose::Rewrite, &[live.table.id()], merges)
+        let rewrite = self.merging(MergePurpose::Rewrite, &[live.table.id()], merges);
+        Work::Merge(Box::new(rewrite))
     }
 
     /// Creates a merge of these tables with their current ranges.

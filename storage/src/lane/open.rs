@@ -1,8 +1,8 @@
 //! Opens a lane: reads the manifest, the tables, and the WAL from the manifest's floor to its end.
 //!
 //! The time depends on the unflushed part of the WAL, not on the size of the data, because only the
-//! trailers and footers of tables are read. Nothing on the disk changes before everything was found
-//! to be valid.
+//! trailers and footers of tables are read, or the merged indexes that stand for them. Nothing on
+//! the disk changes before everything was found to be valid.
 
 mod directory;
 mod replay;
@@ -128,7 +128,8 @@ impl Lane {
             now_ms: wall_ms(),
             commit_ms: 0,
         };
-        opening.tables(dir, &manifest).await?;
+        let merged = Box::pin(opening.indexes(dir, &mut directory, &manifest)).await;
+        opening.tables(dir, &manifest, merged).await?;
         let began = now();
         let (end, last) = opening.replay(&mut wal, manifest.floor).await?;
         opening.recovery.replayed_in = began.elapsed();

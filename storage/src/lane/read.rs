@@ -2,7 +2,8 @@
 //!
 //! While the cache has room for two strides of each reader, a cold read takes whole strides, and
 //! reads ahead. With more readers, those would leave the cache before they are used. Each read
-//! then takes what its fetch needs, or its reader's share of the cache.
+//! then takes what its fetch needs, or its reader's share of the cache. Readers of short runs may
+//! share their reads instead: see `sharing.rs`.
 
 use std::ops::Range;
 use std::pin::Pin;
@@ -16,7 +17,9 @@ use streambus_shards::disk::DiskWork;
 use streambus_shards::{Buf, now};
 
 use super::Lane;
+use super::sharing::{ReadPosition, SharedRead};
 use super::state::State;
+use crate::cache::joined;
 use crate::error::StorageError;
 use crate::memtable::MemRead;
 use crate::partition::{Partition, TableRange};
@@ -108,6 +111,8 @@ struct ReadStride {
     /// The offset of its first batch, and that from which the next stride has the log.
     start: Offset,
     end: Offset,
+    /// Whether it is only the part of a stride that a shared read has put into the cache.
+    is_shared: bool,
 }
 
 impl ReadStride {
@@ -124,6 +129,7 @@ impl ReadStride {
             start: entry.offset,
             end: next.map_or(range.end, |next| next.offset.min(range.end)),
             range: range.clone(),
+            is_shared: false,
         })
     }
 
@@ -269,9 +275,11 @@ impl ColdRead {
         self.lane.size_cache(true);
         let mut next = self.from;
         let mut is_sequential = false;
+        let mut has_shared = false;
+        let mut last_read = None;
         let share = self.lane.reader_share();
         while next < self.upto {
-            let stride = {
+            let mut stride = {
                 let state = self.lane.state.borrow();
                 let partition = state.readable(self.key, next)?;
                 let Some(stride) = ReadStride::at(partition, next) else {
@@ -280,6 +288,25 @@ impl ColdRead {
                 };
                 stride
             };
+            let position = ReadPosition {
+                range: &stride.range,
+                stride: &stride.bytes,
+                from: next,
+                work: self.work,
+                has_batches: batches.bytes > 0,
+                has_shared: has_shared && batches.bytes > 0,
+            };
+            let shared = self.lane.share_read(position).await;
+            has_shared |= !matches!(shared, SharedRead::Alone);
+            match shared {
+                SharedRead::Alone => {}
+                SharedRead::Span { bytes, end } => {
+                    stride.bytes = bytes;
+                    stride.end = stride.end.min(end);
+                    stride.is_shared = true;
+                }
+                SharedRead::Later => break,
+            }
             let left = self.max_bytes.saturating_sub(batches.bytes);
             // The rest of a stride may leave the cache before the next read. So that read gets all
             // of it.
@@ -312,11 +339,17 @@ impl ColdRead {
             batches.next_offset = read.next_offset;
             batches.bytes += read.pieces.iter().map(|piece| piece.len()).sum::<usize>();
             batches.bufs.extend(unpinned(read.pieces));
+            last_read = Some((Rc::clone(table), read.range.end));
+            self.lane.sort_if_reread(table);
             if read.is_full {
                 break;
             }
         }
-        if is_sequential && share.is_none() {
+        if let Some((table, position)) = last_read.filter(|(table, _)| table.has_short_runs()) {
+            let end = (self.key, batches.next_offset);
+            self.lane.note_file_place(end, &table, position).await;
+        }
+        if is_sequential && share.is_none() && !has_shared {
             let ahead = STRIDES_AHEAD * self.lane.state.borrow().config.read_stride_bytes;
             self.read_ahead(next, ahead.max(2 * batches.bytes as u64));
         }
@@ -331,12 +364,14 @@ impl ColdRead {
         share: Option<u64>,
     ) -> Result<Option<TableRead>, StorageError> {
         let table = &stride.range.table;
-        let pieces = if let Some(share) = share {
+        let pieces = if let Some(share) = share.filter(|_| !stride.is_shared) {
             self.read_within(stride, from, max_bytes as u64, share)
                 .await
         } else {
             let pending = self.lane.cache.begin(table, &stride.bytes, self.work);
-            self.read_ahead(stride.end, (max_bytes as u64).saturating_sub(stride.len()));
+            if !stride.is_shared {
+                self.read_ahead(stride.end, (max_bytes as u64).saturating_sub(stride.len()));
+            }
             pending
                 .pieces()
                 .await
@@ -494,8 +529,7 @@ fn unpinned(pieces: Vec<Buf>) -> Vec<Buf> {
     if bytes + bytes / 3 >= pieces.first().map_or(0, Buf::backing_capacity) {
         return pieces;
     }
-    let slices: Vec<&[u8]> = pieces.iter().map(Buf::as_ref).collect();
-    vec![Buf::from(slices.concat())]
+    vec![joined(&pieces)]
 }
 
 impl State {

@@ -17,6 +17,13 @@ const REMEMBERED: Duration = Duration::from_mins(1);
 /// A table, and the position of a batch in it.
 pub(super) type TablePlace = (u64, u64);
 
+/// An adopted table, and a position in its file.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct FilePlace {
+    pub(super) table: u64,
+    pub(super) position: u64,
+}
+
 #[derive(Default)]
 pub(super) struct ColdReaders {
     /// Each end, and whether no read has gone on from there. Other readers may still get there.
@@ -24,6 +31,8 @@ pub(super) struct ColdReaders {
     /// The same, oldest first.
     order: VecDeque<(Instant, PartitionKey, Offset)>,
     count: usize,
+    /// The ends among short runs from which a reader is expected to go on.
+    file_places: BTreeMap<(PartitionKey, Offset), FilePlace>,
     /// The size of each batch that was read and then did not fit its answer. A fetch of many
     /// partitions with large batches would read them all again for each one that it returns.
     too_large: BTreeMap<(PartitionKey, Offset), u64>,
@@ -36,6 +45,7 @@ impl ColdReaders {
             && (self.order.len() > ENDS_MAX || now.since(at) > REMEMBERED)
         {
             self.order.pop_front();
+            self.file_places.remove(&(key, next));
             let ended = self.ends.remove(&(key, next));
             self.count -= usize::from(ended.is_some_and(|(_, is_last)| is_last));
         }
@@ -45,6 +55,18 @@ impl ColdReaders {
     /// Where a read has ended that had all batches before `next`.
     pub(super) fn place(&self, key: PartitionKey, next: Offset) -> Option<TablePlace> {
         self.ends.get(&(key, next)).map(|(place, _)| *place)
+    }
+
+    /// The readers that wait among short runs, by partition and next offset.
+    pub(super) fn file_places(&self) -> &BTreeMap<(PartitionKey, Offset), FilePlace> {
+        &self.file_places
+    }
+
+    /// Adds the place in its file to an end.
+    pub(super) fn note_file_place(&mut self, key: PartitionKey, next: Offset, place: FilePlace) {
+        if self.ends.contains_key(&(key, next)) {
+            self.file_places.insert((key, next), place);
+        }
     }
 
     /// Whether the batch at `offset` is known to have more than `bytes`.
@@ -68,6 +90,7 @@ impl ColdReaders {
         now: Instant,
     ) -> bool {
         self.too_large.remove(&(key, from));
+        self.file_places.remove(&(key, from));
         match self.ends.entry((key, next)) {
             Entry::Occupied(known) => known.into_mut().0 = place,
             Entry::Vacant(new) => {

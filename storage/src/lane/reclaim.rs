@@ -9,7 +9,7 @@ use std::time::Duration;
 use streambus_shards::disk;
 
 use super::Lane;
-use super::merge::MergeJob;
+use super::keep::Work;
 use super::state::State;
 use super::tables::LiveTable;
 
@@ -17,7 +17,7 @@ use super::tables::LiveTable;
 /// of retention, which are five minutes apart. A rewrite in between would write them a second time.
 const EXPIRY_GRACE: Duration = Duration::from_mins(6);
 /// A rewrite that does not wait for the next round still lets this one end.
-const ROUND_GRACE: Duration = Duration::from_secs(1);
+pub(super) const ROUND_GRACE: Duration = Duration::from_secs(1);
 /// A table whose needed bytes are at most this part of it is cheap to copy, so it does not wait.
 const SMALL_REST: u64 = 8;
 /// The most tables that one choice tries to fit into the free space.
@@ -27,7 +27,7 @@ const URGENT_PERCENT: u64 = 4;
 
 impl State {
     /// Whether the dead share of the tables is more than `beyond` points above the owner's bound.
-    fn is_wasteful(&self, beyond: u64) -> bool {
+    pub(super) fn is_wasteful(&self, beyond: u64) -> bool {
         let waste = self.tables.waste_bytes();
         let all = self.tables.file_bytes();
         if self.is_short_of_space() {
@@ -60,7 +60,10 @@ impl State {
         let pressed = pressed.into_iter().flatten();
         let usual = self.tables.to_rewrite().filter(move |live| {
             let is_cheap = live.live_bytes * SMALL_REST <= live.table.file_bytes;
+            // The members of a merged index wait after its split, if logs start within it.
+            let is_at_the_start = live.table.merged().is_some() && live.is_trimmed();
             live.has_lost_index
+                || is_at_the_start
                 || has_waited(live, if is_cheap { ROUND_GRACE } else { EXPIRY_GRACE })
         });
         // A table with a worse gain must not go first only because the best one still waits.
@@ -68,10 +71,14 @@ impl State {
             .take_while(move |live| has_waited(live, ROUND_GRACE))
             .take(CANDIDATES_MAX)
             .chain(usual.take(CANDIDATES_MAX))
+            .filter(|live| !live.is_resting())
     }
 
     /// The free space that the rewrite of a table needs.
     fn room_for_rewrite(&self, live: &LiveTable) -> u64 {
+        if live.table.merged().is_some() {
+            return 0;
+        }
         // The filters and the footer are not larger in the new table.
         let around = live.table.file_bytes - live.copied_bytes() - live.waste_bytes();
         live.copied_bytes() + around + self.space.manifest_bytes()
@@ -80,7 +87,7 @@ impl State {
 
 impl Lane {
     /// Begins the most useful rewrite that is due and fits. Spends the reserve if none does.
-    pub(super) async fn begin_rewrite(&self) -> Option<MergeJob> {
+    pub(super) async fn begin_rewrite(&self) -> Option<Work> {
         let spent = {
             let state = self.state.borrow();
             let mut due = state.rewrites_due().peekable();

@@ -61,7 +61,8 @@ impl Lane {
                 ..state.replacing_entry(replacements, id, written)
             };
             let mut manifest = state.manifest(state.wal.floor(), std::slice::from_ref(&entry));
-            note_in(&mut manifest, replacements, &parts);
+            let stored = state.tables.stored_parts(&parts);
+            note_in(&mut manifest, replacements, &stored);
             (entry, manifest)
         };
         if let Err(error) = self.write_manifest(&manifest).await {

@@ -2,8 +2,12 @@
 //!
 //! The lane continues after damage. The other bytes of the table can still be read. Damaged tables
 //! are not merged, cleaned or deleted.
+//!
+//! The members of a merged index are verified as tables of their own. Damage in one of them has the
+//! index split, so that it is handled like any other.
 
 use std::ops::Range;
+use std::path::Path;
 use std::rc::Rc;
 
 use streambus_shards::disk::{DiskActivity, DiskWork};
@@ -13,13 +17,17 @@ use super::Lane;
 use super::state::State;
 use crate::damage::Damage;
 use crate::error::StorageError;
+use crate::names::{self, FileKind};
 use crate::scrub::{Scrub, ScrubPace, ScrubStep, ScrubTable};
 use crate::table::reader::Table;
 
 /// Runs the scrub until the lane is closed or stops.
 pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
     let mut scrub = Scrub::new(pace, now());
+    // The member of a merged index that is being verified.
+    let mut member: Option<Rc<Table>> = None;
     while !lane.is_ending() {
+        member.take_if(|it| lane.state.borrow().tables.member(it.id()).is_none());
         let passes = scrub.passes();
         let step = lane.next_step(&mut scrub);
         if scrub.passes() > passes {
@@ -34,8 +42,16 @@ pub(super) async fn scrub(lane: Rc<Lane>, pace: ScrubPace) {
                 // Continue in both cases, after the time or after the wake-up.
                 let _ = timeout(wait, lane.scrub_wake.notified()).await;
             }
-            ScrubStep::Blocks { table, blocks } => lane.scrub_range(table, blocks).await,
-            ScrubStep::End { table } => lane.scrub_end(table).await,
+            ScrubStep::Blocks { table, blocks } => {
+                if member.as_ref().is_none_or(|it| it.id() != table) {
+                    member = Box::pin(lane.open_member(table)).await;
+                }
+                lane.scrub_range(table, member.as_ref(), blocks).await;
+            }
+            ScrubStep::End { table } => {
+                member = None;
+                Box::pin(lane.scrub_end(table)).await;
+            }
         }
     }
 }
@@ -45,7 +61,7 @@ impl Lane {
     pub fn damage(&self) -> Option<(usize, Damage)> {
         let mut state = self.state.borrow_mut();
         let (table, position, what) = state.current_damage()?;
-        let file = state.tables.get(table)?.table.path().to_owned();
+        let file = self.dir.join(names::table(table));
         let first = Damage {
             file,
             position,
@@ -59,26 +75,42 @@ impl Lane {
         let StorageError::Corrupt { file, .. } = error else {
             return;
         };
-        let table = {
-            let state = self.state.borrow();
-            let mut tables = state.tables.iter().map(|live| &live.table);
-            tables.find(|table| table.path() == file).cloned()
-        };
-        if let Some(table) = table {
-            self.note_damaged(&table, 0, error);
+        let name = file.file_name().and_then(|name| name.to_str());
+        if let Some(FileKind::Table { id } | FileKind::Index { id }) = name.map(FileKind::of) {
+            self.note_damaged(id, file, 0, error);
         }
+    }
+
+    /// Opens a table that is in a merged index. `None` if it is in none, or can't be opened.
+    async fn open_member(&self, id: u64) -> Option<Rc<Table>> {
+        let (merged, member) = {
+            let state = self.state.borrow();
+            let (merged, member) = state.tables.member(id)?;
+            (Rc::clone(&merged.table), member.clone())
+        };
+        merged.open_member(&member).await.ok().map(Rc::new)
     }
 
     fn next_step(&self, scrub: &mut Scrub) -> ScrubStep {
         let mut state = self.state.borrow_mut();
         let from = |id| {
-            let live = state.tables.first_from(id)?;
-            Some(ScrubTable {
-                id: live.table.id(),
-                data_bytes: live.table.footer.data_bytes,
-                file_bytes: live.table.file_bytes,
-                block_bytes: live.table.footer.block_bytes as u64,
-            })
+            let own = state.tables.first_from(id).map(|live| {
+                let table = &live.table;
+                let index = table.merged();
+                ScrubTable {
+                    id: table.id(),
+                    data_bytes: index.map_or(table.footer.data_bytes, |_| 0),
+                    file_bytes: index.map_or(table.file_bytes, |index| index.file_bytes),
+                    block_bytes: table.footer.block_bytes as u64,
+                }
+            });
+            let member = state.tables.first_member_from(id).map(|member| ScrubTable {
+                id: member.entry.id,
+                data_bytes: member.data_bytes,
+                file_bytes: member.entry.file_bytes,
+                block_bytes: member.block_bytes.into(),
+            });
+            own.into_iter().chain(member).min_by_key(|table| table.id)
         };
         let step = scrub.step(now(), state.tables.next_id(), from);
         state.stats.scrub_passes = scrub.passes();
@@ -91,13 +123,14 @@ impl Lane {
         let blocks = table.blocks_of(bytes);
         let is_inside = |(id, position)| id == table.id() && blocks.contains(&position);
         if !self.state.borrow().damage.places().any(is_inside) {
-            self.scrub_blocks(table.id(), blocks).await;
+            self.scrub_blocks(table, blocks).await;
         }
     }
 
     /// Verifies the blocks that begin in `range`, when it is their turn at the disk.
-    async fn scrub_range(&self, id: u64, range: Range<u64>) {
-        let Some(blocks) = self.table(id).map(|table| {
+    async fn scrub_range(&self, id: u64, member: Option<&Rc<Table>>, range: Range<u64>) {
+        let table = || self.table(id).or_else(|| member.cloned());
+        let Some(blocks) = table().map(|table| {
             let first = table.footer.block_at(range.start);
             let start = if first.start < range.start {
                 first.end
@@ -123,18 +156,19 @@ impl Lane {
             let _ = timeout(wait, self.scrub_wake.notified()).await;
         }
         let _reading = self.during(DiskActivity::Read);
-        self.scrub_blocks(id, blocks).await;
+        if let Some(table) = table() {
+            self.scrub_blocks(&table, blocks).await;
+        }
     }
 
-    async fn scrub_blocks(&self, id: u64, blocks: Range<u64>) {
-        let Some(table) = self.table(id) else { return };
+    async fn scrub_blocks(&self, table: &Table, blocks: Range<u64>) {
         if table.read_blocks(blocks.clone()).await.is_ok() {
-            self.note_sound(&table, &blocks);
+            self.note_sound(table, &blocks);
         } else {
             for block in table.single_blocks(blocks.clone()) {
                 match table.read_blocks(block.clone()).await {
-                    Ok(_) => self.note_sound(&table, &block),
-                    Err(error) => self.note_damaged(&table, block.start, &error),
+                    Ok(_) => self.note_sound(table, &block),
+                    Err(error) => self.note_damaged(table.id(), table.path(), block.start, &error),
                 }
             }
         }
@@ -142,14 +176,30 @@ impl Lane {
     }
 
     async fn scrub_end(&self, id: u64) {
-        let Some(table) = self.table(id) else { return };
-        let end = table.footer.data_bytes..table.file_bytes;
-        let path = table.path().to_owned();
-        let files = &self.table_files;
-        let opened = Table::open_in(files, path, id, self.nonce, table.file_bytes).await;
-        match async { opened?.run_list().await }.await {
-            Ok(_) => self.note_sound(&table, &end),
-            Err(error) => self.note_damaged(&table, end.start, &error),
+        let own = self.table(id);
+        if let Some((table, index)) = own.as_ref().and_then(|it| Some((it, it.merged()?))) {
+            table.verify_index(index).await;
+            self.state.borrow_mut().stats.scrubbed_bytes += index.file_bytes;
+            return;
+        }
+        let of_member = || {
+            let state = self.state.borrow();
+            let (_, member) = state.tables.member(id)?;
+            Some(member.data_bytes..member.entry.file_bytes)
+        };
+        let end = own.as_ref().map(|it| it.footer.data_bytes..it.file_bytes);
+        let Some(end) = end.or_else(of_member) else {
+            return;
+        };
+        let path = self.dir.join(names::table(id));
+        let verified = async {
+            let files = &self.table_files;
+            let table = Table::open_in(files, path.clone(), id, self.nonce, end.end).await?;
+            table.run_list().await.map(|_| table)
+        };
+        match verified.await {
+            Ok(table) => self.note_sound(&table, &end),
+            Err(error) => self.note_damaged(id, &path, end.start, &error),
         }
         self.state.borrow_mut().stats.scrubbed_bytes += end.end - end.start;
     }
@@ -171,8 +221,8 @@ impl Lane {
         }
     }
 
-    /// Remembers damage, at a position of at least `least`.
-    fn note_damaged(&self, table: &Table, least: u64, error: &StorageError) {
+    /// Remembers damage in table `id`, at a position of at least `least`.
+    fn note_damaged(&self, id: u64, path: &Path, least: u64, error: &StorageError) {
         if error.is_out_of_descriptors() {
             // The table could not be checked. The next pass checks it.
             return;
@@ -182,16 +232,26 @@ impl Lane {
             _ => (least, "it can't be read"),
         };
         let mut state = self.state.borrow_mut();
-        // Ignore tables that were deleted meanwhile.
-        let is_there = state.tables.contains(table.id());
-        if !is_there || !state.damage.note(table.id(), position, what) {
+        let own = state
+            .tables
+            .get(id)
+            .filter(|it| it.table.merged().is_some());
+        let is_index = own.is_some();
+        let merged = own.or_else(|| state.tables.member(id).map(|(merged, _)| merged));
+        if let Some(merged) = merged.map(|merged| merged.table.id()) {
+            state.tables.set_index_lost(merged);
+            self.keeper_wake.notify_one();
+        }
+        // Ignore tables that were deleted meanwhile. The positions of an index are in no file.
+        let is_there = state.tables.has_file(id) && !is_index;
+        if !is_there || !state.damage.note(id, position, what) {
             return;
         }
         state.stats.damage_found += 1;
         drop(state);
         self.keeper_wake.notify_one();
         tracing::error!(
-            file = %table.path().display(),
+            file = %path.display(),
             position,
             what,
             "a table is damaged, so reads of these bytes fail; unless the node restores them, stop it and run `streambus storage verify`"
@@ -203,7 +263,7 @@ impl State {
     /// The first damaged place in the current tables.
     fn current_damage(&mut self) -> Option<(u64, u64, &'static str)> {
         let State { damage, tables, .. } = self;
-        damage.retain_tables(|table| tables.contains(table));
+        damage.retain_tables(|table| tables.has_file(table));
         damage.first()
     }
 }

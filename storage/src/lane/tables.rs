@@ -5,6 +5,8 @@
 //! step must not iterate over all tables. Instead, each change of a table updates these answers in
 //! logarithmic time.
 
+mod merged;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::{Rc, Weak};
 
@@ -15,7 +17,7 @@ use streambus_shards::Instant;
 use crate::config::LaneConfig;
 use crate::manifest::CatalogLink;
 use crate::manifest::{Manifest, TableEntry};
-use crate::merge::{Merge, MergeQueue, MergeRules, PART_MEMORY_BYTES, TableFacts};
+use crate::merge::{IndexQueue, Merge, MergeQueue, MergeRules, PART_MEMORY_BYTES, TableFacts};
 use crate::partition::{Clip, PartBytes};
 use crate::table::reader::Table;
 
@@ -44,9 +46,12 @@ pub(crate) struct LiveTable {
     pub(crate) unreadable: bool,
     /// Whether it is from bulk work, so that readers would gain little from its merge.
     reads_well: bool,
+    /// A merged index that could not be split is left alone until then.
+    rests_until: Option<Instant>,
     /// When a log start first passed one of its parts, if it reads well.
     pub(crate) expiring_since: Option<Instant>,
-    /// Whether its index is damaged on disk, so that only this process can read it.
+    /// Whether its index is damaged on disk, so that only this process can read it. A merged index
+    /// has this for any damage in its files.
     pub(crate) has_lost_index: bool,
     /// The bytes before the log start in parts that are still needed, by part.
     trimmed: BTreeMap<usize, u64>,
@@ -63,6 +68,7 @@ impl LiveTable {
             && keyed.map(|part| part.bytes).sum::<u64>() <= bytes / 8;
         LiveTable {
             reads_well: table.is_adopted() || is_bulk && merges == 0,
+            rests_until: None,
             table,
             sequence_end,
             live_bytes: 0,
@@ -75,6 +81,24 @@ impl LiveTable {
             has_lost_index: false,
             trimmed: BTreeMap::new(),
         }
+    }
+
+    /// The same for a table with this entry in a manifest.
+    pub(crate) fn stored(table: Rc<Table>, entry: &TableEntry) -> LiveTable {
+        let mut live = LiveTable::new(table, entry.sequence_end, entry.merges);
+        live.replaced_parts.extend(&entry.replaced_parts);
+        let parts = &live.table.footer.parts;
+        let cuts_it = |(part, end): &&(u32, Offset)| {
+            parts.get(*part as usize).is_some_and(|it| *end < it.end)
+        };
+        let clips = entry.clipped_parts.iter().filter(cuts_it);
+        live.clips.extend(clips.copied());
+        live
+    }
+
+    pub(crate) fn is_resting(&self) -> bool {
+        self.rests_until
+            .is_some_and(|until| streambus_shards::now() < until)
     }
 
     /// The bytes of the unneeded parts.
@@ -100,6 +124,13 @@ impl LiveTable {
         self.waste_bytes() * 1_000 / self.table.file_bytes.max(1)
     }
 
+    /// Its rank among the tables that rewrites make smaller. A merged index counts half, so that
+    /// the members of a split one are rewritten before the next one takes memory.
+    fn rewrite_rank(&self) -> (u64, u64) {
+        let share = if self.table.merged().is_some() { 2 } else { 1 };
+        (self.waste_permille() / share, self.table.id())
+    }
+
     /// Called when a partition begins to use a part with this many bytes.
     pub(crate) fn count_in(&mut self, bytes: u64) {
         self.live_bytes += bytes;
@@ -120,7 +151,7 @@ impl LiveTable {
         self.live_parts -= 1;
     }
 
-    fn entry(&self) -> TableEntry {
+    pub(crate) fn own_entry(&self) -> TableEntry {
         TableEntry {
             id: self.table.id(),
             file_bytes: self.table.file_bytes,
@@ -162,8 +193,9 @@ pub(super) struct ObsoleteTable {
 ///
 /// Invariants: all ids are below `next_id`. `file_bytes` is the sum of all files. `dead` has the
 /// tables without needed bytes. `to_rewrite` has the readable tables whose unneeded share is too
-/// large, or whose index is lost. `wasteful` has those that a rewrite makes smaller. `merges` has
-/// all readable tables.
+/// large, or whose index is lost. `wasteful` has those that a rewrite makes smaller. `indexes` has
+/// the tables whose indexes may be merged, and `merges` all other readable ones. A merged index is
+/// in `live`, and its members are not.
 #[derive(Debug)]
 pub(crate) struct Tables {
     live: BTreeMap<u64, LiveTable>,
@@ -171,10 +203,20 @@ pub(crate) struct Tables {
     file_bytes: u64,
     dead: BTreeSet<u64>,
     to_rewrite: BTreeSet<u64>,
-    /// By the thousandths that a rewrite frees, and by id.
+    /// By [`LiveTable::rewrite_rank`].
     wasteful: BTreeSet<(u64, u64)>,
     waste_bytes: u64,
     merges: MergeQueue,
+    /// Whether the lane may write merged indexes.
+    merges_indexes: bool,
+    indexes: IndexQueue,
+    /// For each member, the id of its merged index, and the number of those.
+    members: BTreeMap<u64, u64>,
+    index_count: usize,
+    /// The merged indexes that are no longer in use, and whose files still exist.
+    retired_indexes: Vec<ObsoleteTable>,
+    /// The tables to sort for their readers.
+    reread: BTreeSet<u64>,
     next_id: u64,
     /// The generation of the last manifest. It names these tables.
     generation: u64,
@@ -191,6 +233,14 @@ pub(crate) struct Tables {
 impl Tables {
     /// Begins without tables. Their ids and the next manifest continue after `manifest`.
     pub(crate) fn new(config: &LaneConfig, manifest: &Manifest) -> Tables {
+        let rules = MergeRules {
+            fan_in: config.merge_fan_in,
+            flush_bytes: config.memtable_bytes as u64,
+            own_table_bytes: config.hot_table_bytes,
+            table_bytes_max: config.merge_table_bytes_max,
+            gathered_bytes: config.gathered_table_bytes,
+            spared_parts: config.unmerged_index_bytes / PART_MEMORY_BYTES,
+        };
         Tables {
             live: BTreeMap::new(),
             rewrite_dead_percent: config.rewrite_dead_percent,
@@ -199,14 +249,13 @@ impl Tables {
             to_rewrite: BTreeSet::new(),
             wasteful: BTreeSet::new(),
             waste_bytes: 0,
-            merges: MergeQueue::new(MergeRules {
-                fan_in: config.merge_fan_in,
-                flush_bytes: config.memtable_bytes as u64,
-                own_table_bytes: config.hot_table_bytes,
-                table_bytes_max: config.merge_table_bytes_max,
-                gathered_bytes: config.gathered_table_bytes,
-                spared_parts: config.unmerged_index_bytes / PART_MEMORY_BYTES,
-            }),
+            merges: MergeQueue::new(rules),
+            merges_indexes: false,
+            indexes: IndexQueue::new(rules),
+            members: BTreeMap::new(),
+            index_count: 0,
+            retired_indexes: Vec::new(),
+            reread: BTreeSet::new(),
             next_id: manifest.next_table_id,
             generation: manifest.generation,
             obsolete: Vec::new(),
@@ -244,11 +293,8 @@ impl Tables {
     pub(crate) fn entries(&self) -> impl Iterator<Item = TableEntry> {
         let all = self.catalog.is_none().then(|| self.iter());
         let changed = self.catalog.iter().flat_map(|link| &link.changed);
-        let changed = changed.filter_map(|id| self.get(*id));
-        all.into_iter()
-            .flatten()
-            .chain(changed)
-            .map(LiveTable::entry)
+        let all = all.into_iter().flatten().flat_map(LiveTable::entries);
+        all.chain(changed.filter_map(|id| self.entry(*id)))
     }
 
     pub(crate) fn catalog(&self) -> Option<CatalogLink> {
@@ -280,7 +326,7 @@ impl Tables {
     /// Returns the entries for a new catalog.
     pub(crate) fn begin_catalog(&mut self) -> Vec<TableEntry> {
         self.changed_meanwhile = Some(BTreeSet::new());
-        self.iter().map(LiveTable::entry).collect()
+        self.iter().flat_map(LiveTable::entries).collect()
     }
 
     /// Continues with that catalog, if it was `written`. Returns the id of the one before.
@@ -293,11 +339,14 @@ impl Tables {
         old.map(|link| link.id)
     }
 
-    /// The table's entry in the catalog is outdated.
+    /// The table's entry in the catalog is outdated, or those of its members are.
     pub(crate) fn touch(&mut self, id: u64) {
+        let live = self.live.get(&id);
+        let mut ids: Vec<u64> = live.iter().flat_map(|it| it.table.member_ids()).collect();
+        ids.extend(ids.is_empty().then_some(id));
         let since_catalog = self.catalog.as_mut().map(|link| &mut link.changed);
         for changed in since_catalog.into_iter().chain(&mut self.changed_meanwhile) {
-            changed.insert(id);
+            changed.extend(&ids);
         }
     }
 
@@ -313,8 +362,9 @@ impl Tables {
         self.merges.is_behind()
     }
 
+    /// The number of tables in the manifest and its catalog.
     pub(crate) fn len(&self) -> usize {
-        self.live.len()
+        self.live.len() - self.index_count + self.members.len()
     }
 
     pub(crate) fn contains(&self, id: u64) -> bool {
@@ -382,9 +432,19 @@ impl Tables {
     /// If the lane already has it.
     pub(crate) fn insert(&mut self, live: LiveTable) {
         let id = live.table.id();
+        self.add(live);
+        self.touch(id);
+    }
+
+    fn add(&mut self, live: LiveTable) {
+        let id = live.table.id();
         assert!(id < self.next_id, "a table id from the future");
         self.file_bytes += live.table.file_bytes;
-        self.touch(id);
+        self.index_count += usize::from(live.table.merged().is_some());
+        for member in live.table.member_ids() {
+            let before = self.members.insert(member, id);
+            assert!(before.is_none(), "table {member} is in two indexes");
+        }
         self.take_place(&live);
         let before = self.live.insert(id, live);
         assert!(before.is_none(), "table {id} was there already");
@@ -392,19 +452,34 @@ impl Tables {
         tests::check(self);
     }
 
-    /// Removes a table from the lane. Its file is still to be deleted.
-    pub(crate) fn retire(&mut self, id: u64) -> Option<Rc<Table>> {
+    fn remove(&mut self, id: u64) -> Option<LiveTable> {
         let live = self.live.remove(&id)?;
         self.file_bytes -= live.table.file_bytes;
-        self.touch(id);
+        self.index_count -= usize::from(live.table.merged().is_some());
+        for member in live.table.member_ids() {
+            self.members.remove(&member);
+        }
+        self.reread.remove(&id);
         self.leave_place(&live);
-        self.obsolete.push(ObsoleteTable {
-            id,
-            file_bytes: live.table.file_bytes,
-            read: Rc::downgrade(&live.table),
-        });
         #[cfg(test)]
         tests::check(self);
+        Some(live)
+    }
+
+    /// Removes a table from the lane. Its files are still to be deleted.
+    pub(crate) fn retire(&mut self, id: u64) -> Option<Rc<Table>> {
+        let live = self.remove(id)?;
+        for entry in live.entries() {
+            self.touch(entry.id);
+            self.obsolete.push(ObsoleteTable {
+                id: entry.id,
+                file_bytes: entry.file_bytes,
+                read: Rc::downgrade(&live.table),
+            });
+        }
+        if live.table.merged().is_some() {
+            self.retire_index(&live.table);
+        }
         Some(live.table)
     }
 
@@ -455,7 +530,7 @@ impl Tables {
         });
     }
 
-    /// Has the table rewritten from the index in memory, if it exists.
+    /// Has the table rewritten from the index in memory, if it exists. A merged index is split.
     pub(crate) fn set_index_lost(&mut self, id: u64) {
         if self.contains(id) {
             self.change(id, |live| {
@@ -464,10 +539,20 @@ impl Tables {
         }
     }
 
-    /// Excludes the table from merges and rewrites, if it exists.
+    /// Excludes the table from merges and rewrites, if it exists. A merged index is split instead,
+    /// because only one of its members is affected.
     pub(crate) fn set_unreadable(&mut self, id: u64) {
-        if self.contains(id) {
-            self.change(id, |live| live.unreadable = true);
+        match self.get(id).map(|live| live.table.merged().is_some()) {
+            Some(true) => self.set_index_lost(id),
+            Some(false) => self.change(id, |live| live.unreadable = true),
+            None => {}
+        }
+    }
+
+    /// Leaves the table alone until then, if it exists.
+    pub(crate) fn rest(&mut self, id: u64, until: Instant) {
+        if let Some(live) = self.live.get_mut(&id) {
+            live.rests_until = Some(until);
         }
     }
 
@@ -480,16 +565,20 @@ impl Tables {
 
     /// Remembers that a part was replaced with another table. Ignores deleted tables.
     pub(crate) fn note_replaced(&mut self, id: u64, part: u32) {
-        if let Some(live) = self.live.get_mut(&id) {
-            live.replaced_parts.insert(part);
+        if self.contains(id) {
+            self.change(id, |live| {
+                live.replaced_parts.insert(part);
+            });
             self.touch(id);
         }
     }
 
     /// Remembers that the log of a part was truncated. Ignores deleted tables.
     pub(crate) fn clip(&mut self, clip: Clip) {
-        if let Some(live) = self.live.get_mut(&clip.table) {
-            live.clips.insert(clip.part, clip.end);
+        if self.contains(clip.table) {
+            self.change(clip.table, |live| {
+                live.clips.insert(clip.part, clip.end);
+            });
             self.touch(clip.table);
         }
     }
@@ -509,7 +598,12 @@ impl Tables {
 
     fn is_to_be_rewritten(&self, live: &LiveTable) -> bool {
         let data = live.table.footer.part_bytes();
-        let dead = live.dead_bytes() * 100 >= data * self.rewrite_dead_percent;
+        // The strides before the log starts in a merged index are whole members.
+        let dead_bytes = match live.table.merged() {
+            Some(_) => data - live.copied_bytes(),
+            None => live.dead_bytes(),
+        };
+        let dead = dead_bytes * 100 >= data * self.rewrite_dead_percent;
         !live.unreadable && live.live_bytes > 0 && (dead || live.has_lost_index)
     }
 
@@ -523,9 +617,11 @@ impl Tables {
         }
         self.waste_bytes += live.waste_bytes();
         if !live.unreadable && live.live_bytes > 0 && live.waste_permille() >= WASTE_PERMILLE_MIN {
-            self.wasteful.insert((live.waste_permille(), id));
+            self.wasteful.insert(live.rewrite_rank());
         }
-        if !live.unreadable {
+        if self.merges_indexes && live.is_whole() && live.suits_an_index() {
+            self.indexes.insert(id, live.live_parts);
+        } else if !live.unreadable {
             self.merges.insert(&live.facts());
         }
     }
@@ -535,8 +631,8 @@ impl Tables {
         self.dead.remove(&id);
         self.to_rewrite.remove(&id);
         self.waste_bytes -= live.waste_bytes();
-        self.wasteful.remove(&(live.waste_permille(), id));
-        if !live.unreadable {
+        self.wasteful.remove(&live.rewrite_rank());
+        if !self.indexes.remove(id) && !live.unreadable {
             self.merges.remove(&live.facts());
         }
     }
@@ -620,6 +716,7 @@ mod tests {
         let dead = ids(&|live| live.live_bytes == 0);
         let to_rewrite = ids(&|live| tables.is_to_be_rewritten(live));
         let readable = tables.iter().filter(|live| !live.unreadable);
+        let readable = readable.filter(|live| !tables.awaits_an_index(live.table.id()));
         let facts: Vec<_> = readable.map(LiveTable::facts).collect();
         let merge = plan_over_all(&facts, tables.merges.rules(), u64::MAX);
         let bytes = tables.iter().map(|live| live.table.file_bytes).sum();

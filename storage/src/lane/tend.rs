@@ -16,6 +16,8 @@ const REST: Duration = Duration::from_mins(1);
 pub struct LaneConditions {
     /// Whether the lane may take the formats of cluster version 3. That can't be undone.
     pub may_write_once: bool,
+    /// Whether it may write merged indexes, which need cluster version 6. That can't be undone.
+    pub may_merge_indexes: bool,
     /// Whether the disk is nearly full. The lane then frees all that it can, at once.
     pub is_short_of_space: bool,
     /// The share of the tables' bytes that may be dead. The lane rewrites tables to stay below it.
@@ -29,6 +31,9 @@ impl Lane {
     pub fn tend(&self, conditions: LaneConditions) {
         let mut state = self.state.borrow_mut();
         state.conditions = conditions;
+        if conditions.may_merge_indexes {
+            state.tables.allow_index_merges();
+        }
         let last = self.last_commit.get().map(|(begun, _)| begun.elapsed());
         if last.is_none_or(|last| last >= REST) && !self.commit_under_way.get() {
             state.wal.ring.load.note_rest();

@@ -28,6 +28,7 @@ mod deleting;
 mod dropping;
 mod erasing;
 mod histories;
+mod indexes;
 mod keeping;
 mod lookup;
 mod mending;
@@ -162,11 +163,13 @@ pub(super) fn keep_tending(lane: &Rc<Lane>) {
     let may_write_once = lane.state.borrow().config.adoption.is_some();
     // The id is random, so each history has one of these.
     let dead_percent_max = [None, Some(50), Some(4)][(lane.id() % 3) as usize];
+    let may_merge_indexes = !(lane.id() / 3).is_multiple_of(4);
     let tending = async move {
         loop {
             streambus_shards::sleep(std::time::Duration::from_millis(5)).await;
             lane.tend(LaneConditions {
                 may_write_once,
+                may_merge_indexes,
                 dead_percent_max,
                 ..LaneConditions::default()
             });

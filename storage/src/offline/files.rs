@@ -22,7 +22,7 @@ pub(super) enum FileRole {
         id: u64,
     },
     Manifest,
-    /// An incomplete file, or the reserve. Nothing refers to it.
+    /// An incomplete file, a merged index, or the reserve. Nothing refers to it.
     Idle,
     Unknown,
 }
@@ -42,7 +42,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<FoundFile>, StorageError> {
             FileKind::Manifest | FileKind::Catalog { .. } => FileRole::Manifest,
             FileKind::Wal { epoch } => FileRole::Wal { epoch },
             FileKind::Table { id } => FileRole::Table { id },
-            FileKind::Incomplete | FileKind::Reserve => FileRole::Idle,
+            FileKind::Incomplete | FileKind::Reserve | FileKind::Index { .. } => FileRole::Idle,
             FileKind::Quarantine | FileKind::LostAndFound => return None,
             FileKind::Unknown => FileRole::Unknown,
         };

@@ -175,7 +175,8 @@ impl Logs {
             }
             let mut clips = entry.clipped_parts.iter();
             let clip = clips.find(|(clipped, _)| *clipped == number);
-            let end = clip.map_or(part.end, |(_, end)| *end).min(log.needed.1);
+            let end = clip.map_or(part.end, |(_, end)| part.end.min(*end));
+            let end = end.min(log.needed.1);
             (end > part.start || part.index.is_empty()).then_some((part, end))
         })
     }

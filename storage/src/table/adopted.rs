@@ -23,7 +23,7 @@ mod rebuild;
 pub(crate) use self::index::{AdoptedIndex, AdoptedPart};
 pub(crate) use self::rebuild::rebuild;
 
-const RUN_BYTES: usize = 28;
+pub(super) const RUN_BYTES: usize = 28;
 const SHADOW_BYTES: usize = 28;
 
 /// Batches of one partition that are adjacent in a commit, or a block of notes.
@@ -111,17 +111,6 @@ impl RunList {
         self.runs.get(first..end).unwrap_or_default()
     }
 
-    /// The whole runs to read for these bytes. A last one that reaches further is left for later,
-    /// unless it is the only one.
-    pub(crate) fn runs_for(&self, bytes: &Range<u64>) -> Range<u64> {
-        match self.within(bytes) {
-            [first, .., last] if last.bytes.end > bytes.end => first.bytes.start..last.bytes.start,
-            [first, .., last] => first.bytes.start..last.bytes.end,
-            [only] => only.bytes.clone(),
-            [] => unreachable!("the runs cover the table"),
-        }
-    }
-
     /// Gives each run an entry of the index, so that a repair loses only the damaged runs.
     pub(crate) fn refine(&self, footer: &mut Footer) {
         for part in &mut footer.parts {
@@ -201,7 +190,9 @@ impl RunList {
 
 /// The ranges of the file to read for these runs, and where each run is in what they return. Runs
 /// on adjacent pages share a range.
-pub(crate) fn plan_reads(runs: &[FileRun]) -> (Vec<Range<u64>>, Vec<Range<usize>>) {
+pub(crate) fn plan_reads<'a>(
+    runs: impl IntoIterator<Item = &'a FileRun>,
+) -> (Vec<Range<u64>>, Vec<Range<usize>>) {
     let mut ranges = Vec::<Range<u64>>::new();
     let mut places = Vec::new();
     let mut read_bytes = 0;

@@ -8,14 +8,19 @@
 use std::cell::Cell;
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::collections::BTreeSet;
 use std::collections::VecDeque;
+use std::ops::Range;
 use std::path::Path;
 use std::rc::Rc;
 
+use streambus_shards::disk::READ_PIECE_BYTES;
 use streambus_shards::sync::Notify;
-use streambus_shards::{DiskError, File, OpenOptions};
+use streambus_shards::{BLOCK_BYTES, Buf, DiskError, File, OpenOptions};
 
 use super::adopted::RunList;
+use super::merged::PageCache;
+use crate::error::StorageError;
 
 /// The most runs whose lists stay in memory, at 56 bytes each. They locate 3 GiB or more.
 const RUNS_KEPT_MAX: usize = 1 << 18;
@@ -33,6 +38,12 @@ pub(crate) struct TableFiles {
     run_lists: RefCell<VecDeque<Rc<RunList>>>,
     /// The bytes that cursors have read since the keeper last paid for them.
     pub(crate) scanned_bytes: Cell<u64>,
+    pub(super) pages: RefCell<PageCache>,
+    /// The merged indexes that could not be read, until the keeper takes them.
+    damaged_indexes: RefCell<BTreeSet<u64>>,
+    /// The requests that reads have made of the device, and their bytes.
+    pub(crate) requests: Cell<u64>,
+    pub(crate) requested_bytes: Cell<u64>,
 }
 
 /// Invariants: `idle` has exactly the open files that are not in use, by the number of their last
@@ -104,7 +115,42 @@ impl TableFiles {
             closed,
             run_lists: RefCell::default(),
             scanned_bytes: Cell::new(0),
+            pages: RefCell::default(),
+            damaged_indexes: RefCell::default(),
+            requests: Cell::new(0),
+            requested_bytes: Cell::new(0),
         }
+    }
+
+    /// Reads ranges of whole blocks into one buffer. Up to `window_bytes` are on the device at a
+    /// time.
+    pub(super) async fn read(
+        self: &Rc<Self>,
+        id: u64,
+        path: &Path,
+        ranges: &[Range<u64>],
+        window_bytes: usize,
+    ) -> Result<Buf, StorageError> {
+        let file = self.get(id, path).await;
+        let file = file.map_err(|source| not_opened(path, source))?;
+        let piece_bytes = window_bytes.clamp(BLOCK_BYTES, READ_PIECE_BYTES) as u64;
+        for bytes in ranges.iter().map(|range| range.end - range.start) {
+            self.requests
+                .update(|count| count + bytes.div_ceil(piece_bytes));
+            self.requested_bytes.update(|sum| sum + bytes);
+        }
+        let read = file.read_ranges(ranges, window_bytes).await;
+        read.map_err(|source| StorageError::disk(path, source))
+    }
+
+    /// Wakes the keeper for a merged index that could not be read.
+    pub(super) fn note_damaged_index(&self, id: u64) {
+        self.damaged_indexes.borrow_mut().insert(id);
+        self.closed.notify_one();
+    }
+
+    pub(crate) fn take_damaged_indexes(&self) -> BTreeSet<u64> {
+        self.damaged_indexes.take()
     }
 
     /// Keeps a run list in memory, in place of the oldest ones.
@@ -209,6 +255,13 @@ impl TableFiles {
             files: Rc::clone(self),
             hold: None,
         }
+    }
+}
+
+pub(super) fn not_opened(path: &Path, source: DiskError) -> StorageError {
+    match source {
+        DiskError::NotFound { .. } => StorageError::corrupt(path, 0, "the table is missing"),
+        source => StorageError::disk(path, source),
     }
 }
 

@@ -182,7 +182,8 @@ pub(crate) struct Footer {
     pub(crate) block_crcs: Vec<u32>,
     /// Sorted by partition.
     pub(crate) parts: Vec<TablePart>,
-    /// Only adopted tables have one. It has their checksums.
+    /// Only adopted tables have one. It has their checksums. A merged index has the sums of its
+    /// members' positions and sizes here.
     pub(crate) run_list: Option<RunListPlace>,
 }
 
@@ -209,6 +210,13 @@ impl Footer {
             .partition_point(|entry| entry.position <= position)
             - 1;
         part.index.get(at).expect("just found").position..part.stride_end(at)
+    }
+
+    /// The parts of a partition. Only a merged index may have more than one.
+    pub(crate) fn parts_of(&self, key: PartitionKey) -> &[TablePart] {
+        let first = self.parts.partition_point(|part| part.key < key);
+        let end = self.parts.partition_point(|part| part.key <= key);
+        self.parts.get(first..end).unwrap_or_default()
     }
 
     /// The size of all parts, without the filters.
@@ -243,6 +251,25 @@ impl Footer {
 
     /// Decodes a footer and checks that it is consistent. The caller has checked its CRC.
     pub(crate) fn decode(bytes: &[u8], version: u16) -> Result<Footer, MalformedBytes> {
+        let footer = Footer::fields(bytes, version)?;
+        let is_sorted = footer.parts.is_sorted_by(|one, next| one.key < next.key);
+        (is_sorted && footer.agrees())
+            .then_some(footer)
+            .ok_or(MalformedBytes)
+    }
+
+    /// The same for the footer of a merged index, in which a partition may have several parts.
+    pub(crate) fn decode_merged(bytes: &[u8]) -> Result<Footer, MalformedBytes> {
+        let footer = Footer::fields(bytes, ADOPTED_VERSION)?;
+        let parts = &footer.parts;
+        let is_sorted =
+            parts.is_sorted_by(|one, next| (one.key, one.end) <= (next.key, next.start));
+        (is_sorted && parts.iter().all(|part| part.bytes > 0) && footer.agrees())
+            .then_some(footer)
+            .ok_or(MalformedBytes)
+    }
+
+    fn fields(bytes: &[u8], version: u16) -> Result<Footer, MalformedBytes> {
         let mut decoder = Decoder::new(bytes);
         let id = decoder.u64()?;
         let block_bytes = usize::try_from(decoder.u32()?).map_err(|_| MalformedBytes)?;
@@ -264,19 +291,14 @@ impl Footer {
             _ => None,
         };
         decoder.finish()?;
-        let footer = Footer {
+        Ok(Footer {
             id,
             block_bytes,
             data_bytes,
             block_crcs,
             parts,
             run_list,
-        };
-        if footer.agrees() {
-            Ok(footer)
-        } else {
-            Err(MalformedBytes)
-        }
+        })
     }
 
     fn agrees(&self) -> bool {
@@ -292,13 +314,11 @@ impl Footer {
             return false;
         }
         let mut end = 0;
-        let mut previous: Option<PartitionKey> = None;
         for part in &self.parts {
             let first = part
                 .index
                 .first()
                 .map(|entry| (entry.offset, entry.position));
-            let sorted = previous.is_none_or(|key| key < part.key);
             let mut steps = part.index.iter().zip(part.index.iter().skip(1));
             let indexed = steps
                 .all(|(entry, next)| entry.offset < next.offset && entry.position < next.position);
@@ -308,14 +328,13 @@ impl Footer {
                 && first == Some((part.start, part.position))
                 && last < batches_end;
             let is_empty = part.start == part.end && part.bytes == 0 && part.index.is_empty();
-            if part.position != end || !(has_batches || is_empty) || !sorted || !indexed {
+            if part.position != end || !(has_batches || is_empty) || !indexed {
                 return false;
             }
             end = match batches_end.and_then(|end| end.checked_add(part.notes.bytes())) {
                 Some(end) => end,
                 None => return false,
             };
-            previous = Some(part.key);
         }
         self.filters_follow(end)
     }

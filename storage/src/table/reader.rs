@@ -1,5 +1,6 @@
 //! Reads a sorted table. Each block is verified each time it is read from the disk.
 
+use std::cell::Cell;
 use std::cell::OnceCell;
 use std::cell::RefCell;
 use std::ops::Range;
@@ -11,11 +12,13 @@ use streambus_planted as planted;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::BatchHeader;
 use streambus_shards::disk::READ_PIECE_BYTES;
-use streambus_shards::{Buf, DiskError, File, yield_if_needed};
+use streambus_shards::sync::Line;
+use streambus_shards::{Buf, File, yield_if_needed};
 
-use super::adopted::{RunList, plan_reads, rebuild};
-use super::files::{TableFile, TableFiles};
+use super::adopted::{RunList, rebuild};
+use super::files::{TableFile, TableFiles, not_opened};
 use super::footer::{ADOPTED_VERSION, Footer, TablePart, Trailer, TrailerRead, checksum};
+use super::merged::MergedIndex;
 use crate::error::StorageError;
 use crate::manifest::TableEntry;
 use crate::names;
@@ -25,20 +28,30 @@ use crate::wal::record::{BLOCK_BYTES, Nonce};
 /// A table. Its file is opened for reads, and may be closed when other tables need the file
 /// descriptor. Its footer stays in memory: 24 bytes for each `read_stride_bytes` of data, about 170
 /// for each partition, and unless it is adopted, 4 for each `block_bytes`.
+///
+/// A merged index is a table too. Its batches are in the files of its members.
 #[derive(Debug)]
 pub(crate) struct Table {
     pub(crate) footer: Footer,
+    /// With the files of its members.
     pub(crate) file_bytes: u64,
     path: PathBuf,
-    nonce: Nonce,
-    written_ms: i64,
-    files: Rc<TableFiles>,
+    pub(super) nonce: Nonce,
+    pub(super) written_ms: i64,
+    pub(super) files: Rc<TableFiles>,
     /// The open file, if its name was deleted.
     held: OnceCell<TableFile>,
     /// Its run list, while the lane keeps that.
     run_list: RefCell<Weak<RunList>>,
     /// That list, if the one on disk is damaged.
     rebuilt: OnceCell<Rc<RunList>>,
+    /// The tasks that read its runs from the disk. The first does that for all.
+    pub(super) list_readers: Rc<Line>,
+    merged: Option<Box<MergedIndex>>,
+    /// The tables that have taken over its files. Those count as being read while this one is.
+    successors: OnceCell<Vec<Rc<Table>>>,
+    /// The bytes that lone consumers have read from its short runs for a second time.
+    pub(crate) reread_bytes: Cell<u64>,
 }
 
 /// Whole batches of a partition from a table.
@@ -65,6 +78,47 @@ pub(crate) struct BatchRange {
 }
 
 impl Table {
+    pub(super) fn new(
+        files: &Rc<TableFiles>,
+        path: PathBuf,
+        nonce: Nonce,
+        footer: Footer,
+        file_bytes: u64,
+    ) -> Table {
+        Table {
+            footer,
+            file_bytes,
+            path,
+            nonce,
+            written_ms: 0,
+            files: Rc::clone(files),
+            held: OnceCell::new(),
+            run_list: RefCell::default(),
+            rebuilt: OnceCell::new(),
+            list_readers: Rc::default(),
+            merged: None,
+            successors: OnceCell::new(),
+            reread_bytes: Cell::new(0),
+        }
+    }
+
+    /// The table of the merged index in `path`.
+    pub(crate) fn of_index(
+        files: &Rc<TableFiles>,
+        path: PathBuf,
+        nonce: Nonce,
+        footer: Footer,
+        index: MergedIndex,
+    ) -> Table {
+        let entries = index.members.iter().map(|member| &member.entry);
+        let member_bytes: u64 = entries.clone().map(|entry| entry.file_bytes).sum();
+        let mut table = Table::new(files, path, nonce, footer, member_bytes + index.file_bytes);
+        let written_ms = entries.filter_map(|entry| entry.written_ms).max();
+        table.written_ms = written_ms.unwrap_or(0);
+        table.merged = Some(Box::new(index));
+        table
+    }
+
     /// Opens a table of the manifest, and reads its footer. `now_ms` is used as its time if the
     /// manifest does not have one.
     pub(crate) async fn open(
@@ -78,10 +132,15 @@ impl Table {
         let path = dir.join(names::table(entry.id));
         let mut table = Table::open_in(files, path, entry.id, nonce, entry.file_bytes).await?;
         table.written_ms = entry.written_ms.unwrap_or(now_ms);
-        for part in &mut table.footer.parts {
+        Ok(table.thinned(stride_bytes))
+    }
+
+    /// Keeps one entry of its index for each stride.
+    pub(crate) fn thinned(mut self, stride_bytes: u64) -> Table {
+        for part in &mut self.footer.parts {
             part.thin(stride_bytes);
         }
-        Ok(table)
+        self
     }
 
     /// Opens a single table, which may have any name, with its whole index.
@@ -121,17 +180,7 @@ impl Table {
         }
         let trailer = read_trailer(&file, &path, id, nonce, file_bytes).await?;
         let footer = read_footer(&file, &path, &trailer, nonce, file_bytes).await?;
-        Ok(Table {
-            footer,
-            file_bytes,
-            path,
-            nonce,
-            written_ms: 0,
-            files: Rc::clone(files),
-            held: OnceCell::new(),
-            run_list: RefCell::default(),
-            rebuilt: OnceCell::new(),
-        })
+        Ok(Table::new(files, path, nonce, footer, file_bytes))
     }
 
     /// Holds the file open for the table's readers, so that its name can be deleted. Returns
@@ -142,6 +191,10 @@ impl Table {
     pub(crate) async fn hold(&self) -> Result<bool, StorageError> {
         if self.held.get().is_some() {
             return Ok(true);
+        }
+        if self.merged.is_some() {
+            // Its readers may need any of its members.
+            return Ok(false);
         }
         let held = self.files.hold(self.id(), &self.path).await;
         let held = held.map_err(|source| not_opened(&self.path, source))?;
@@ -155,17 +208,15 @@ impl Table {
     /// A table without a file.
     #[cfg(test)]
     pub(crate) fn without_file(footer: Footer) -> Table {
-        Table {
-            file_bytes: footer.data_bytes,
-            footer,
-            path: PathBuf::new(),
-            nonce: Nonce(0),
-            written_ms: 0,
-            files: Rc::new(TableFiles::new(1, Rc::default())),
-            held: OnceCell::new(),
-            run_list: RefCell::default(),
-            rebuilt: OnceCell::new(),
-        }
+        let files = Rc::new(TableFiles::new(1, Rc::default()));
+        let file_bytes = footer.data_bytes;
+        Table::new(&files, PathBuf::new(), Nonce(0), footer, file_bytes)
+    }
+
+    /// Called once, when `tables` take over its files.
+    pub(crate) fn hand_over(&self, tables: Vec<Rc<Table>>) {
+        let is_first = self.successors.set(tables).is_ok();
+        assert!(is_first, "table {} is replaced twice", self.id());
     }
 
     /// The time of the last append to the table, in ms since 1970.
@@ -181,6 +232,36 @@ impl Table {
         &self.path
     }
 
+    /// The file of another table of the lane, or its own.
+    pub(crate) fn path_of(&self, id: u64) -> PathBuf {
+        if id == self.id() {
+            return self.path.clone();
+        }
+        self.path.with_file_name(names::table(id))
+    }
+
+    /// The id of the table that could not be read, if that is the error.
+    pub(crate) fn unreadable<'a>(
+        mut tables: impl Iterator<Item = &'a Rc<Table>>,
+        error: &StorageError,
+    ) -> Option<u64> {
+        let file = error.failed_file()?;
+        let has_file = |table: &&Rc<Table>| {
+            table.path == file || table.member_ids().any(|id| table.path_of(id) == file)
+        };
+        tables.find(has_file).map(|table| table.id())
+    }
+
+    pub(crate) fn merged(&self) -> Option<&MergedIndex> {
+        self.merged.as_deref()
+    }
+
+    /// The tables behind a merged index.
+    pub(crate) fn member_ids(&self) -> impl Iterator<Item = u64> {
+        let members = self.merged.iter().flat_map(|index| &index.members);
+        members.map(|member| member.entry.id)
+    }
+
     pub(crate) fn part(&self, at: usize) -> &TablePart {
         self.footer
             .parts
@@ -188,6 +269,7 @@ impl Table {
             .expect("ranges name parts of their table")
     }
 
+    /// Whether its batches are in former WAL files.
     pub(crate) fn is_adopted(&self) -> bool {
         self.footer.run_list.is_some()
     }
@@ -231,28 +313,12 @@ impl Table {
         blocks: &Range<u64>,
         window_bytes: usize,
     ) -> Result<Vec<Buf>, StorageError> {
-        let list = self.run_list().await?;
-        let whole = list
-            .as_ref()
-            .map_or_else(|| self.blocks_of(blocks), |list| list.runs_for(blocks));
-        assert!(whole == *blocks, "{blocks:?} are not whole blocks or runs");
-        let Some(list) = list else {
-            return Ok(vec![self.read_sorted(blocks, window_bytes).await?]);
-        };
-        let runs = list.within(blocks);
-        let (ranges, places) = plan_reads(runs);
-        let read = self.read_file(&ranges, window_bytes).await?;
-        let mut pieces = Vec::with_capacity(runs.len());
-        for (run, place) in runs.iter().zip(places) {
-            let what = "a run does not match its checksum (the position is that in sorted order)";
-            let damaged = || StorageError::corrupt(&self.path, run.bytes.start, what);
-            pieces.extend(
-                run.verified(&read.slice(place), self.nonce, self.id())
-                    .ok_or_else(damaged)?,
-            );
-            yield_if_needed().await;
+        if self.is_adopted() {
+            return self.read_whole_runs(blocks, window_bytes).await;
         }
-        Ok(pieces)
+        let whole = self.blocks_of(blocks);
+        assert!(whole == *blocks, "{blocks:?} are not whole blocks");
+        Ok(vec![self.read_sorted(blocks, window_bytes).await?])
     }
 
     async fn read_sorted(
@@ -290,18 +356,25 @@ impl Table {
         ranges: &[Range<u64>],
         window_bytes: usize,
     ) -> Result<Buf, StorageError> {
-        let file = self.files.get(self.id(), &self.path).await;
-        let file = file.map_err(|source| not_opened(&self.path, source))?;
-        let read = file.read_ranges(ranges, window_bytes).await;
-        read.map_err(|source| StorageError::disk(&self.path, source))
+        let read = self.files.read(self.id(), &self.path, ranges, window_bytes);
+        read.await
     }
 
-    /// The run list of an adopted table, from memory or from the disk. `None` for other tables.
+    /// The run list of an adopted table, from memory or from the disk. `None` for a sorted table.
+    ///
+    /// # Panics
+    /// For a merged index.
     pub(crate) async fn run_list(&self) -> Result<Option<Rc<RunList>>, StorageError> {
+        assert!(self.merged.is_none(), "a merged index has pages");
         let known = self.run_list.borrow().upgrade();
         let Some(place) = self.footer.run_list.filter(|_| known.is_none()) else {
             return Ok(known);
         };
+        let turn = self.list_readers.join();
+        turn.first().await;
+        if let Some(known) = self.run_list.borrow().upgrade() {
+            return Ok(Some(known));
+        }
         let end = place.position + u64::from(place.bytes);
         let pages = place.position..end.next_multiple_of(BLOCK_BYTES as u64);
         let damaged = |what| StorageError::corrupt(&self.path, place.position, what);
@@ -398,13 +471,7 @@ impl Table {
 impl Drop for Table {
     fn drop(&mut self) {
         self.files.close(self.id());
-    }
-}
-
-fn not_opened(path: &Path, source: DiskError) -> StorageError {
-    match source {
-        DiskError::NotFound { .. } => StorageError::corrupt(path, 0, "the table is missing"),
-        source => StorageError::disk(path, source),
+        self.member_ids().for_each(|id| self.files.close(id));
     }
 }
 

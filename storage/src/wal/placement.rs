@@ -8,9 +8,11 @@ use super::WalPlace;
 use super::record::{FIRST_COMMIT_POSITION, record_bytes};
 use crate::config::{AdoptionRules, LaneConfig};
 
-/// A kept file also keeps the WAL's header of each batch. With the default rules, batches of this
-/// part of a run waste a twelfth on it.
-const BATCHES_PER_RUN_MAX: u64 = 16;
+/// A kept file also keeps the WAL's header of each batch. Batches of this size waste a twelfth on
+/// it.
+const BATCH_BYTES_MIN: u64 = 768;
+/// If runs may be so short that fewer such batches fill one, smaller batches are kept too.
+const BATCHES_PER_RUN: u64 = 8;
 
 /// Batches of one partition that follow each other in a commit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +38,9 @@ pub(crate) struct WalShare {
 impl WalShare {
     /// Whether its batches can be read well where they are.
     pub(crate) fn has_long_runs(&self, rules: AdoptionRules) -> bool {
-        let runs = (self.runs.len() as u64).max(self.batches / BATCHES_PER_RUN_MAX);
-        self.bytes / runs >= rules.run_bytes_min
+        let batch_bytes_min = BATCH_BYTES_MIN.min(rules.run_bytes_min / BATCHES_PER_RUN);
+        self.bytes / self.runs.len() as u64 >= rules.run_bytes_min
+            && self.bytes / self.batches >= batch_bytes_min
     }
 }
 
@@ -173,9 +176,12 @@ mod tests {
         let table = [
             ("Java's batches", (64, 16_000, 10), 10, true),
             ("small commits", (4, 16_000, 4), 4, false),
+            ("keyed batches", (100, 8_000, 100), 100, true),
+            ("runs of one page", (100, 4_000, 100), 100, false),
             ("short runs", (1_000, 1_000, 10), 10, false),
             ("small batches in a row", (1_000, 1_000, 1), 1, true),
             ("mostly headers", (5_000, 100, 1), 1, false),
+            ("a tenth is headers", (2_000, 600, 1), 1, false),
             ("a tenth is compacted", (60, 16_000, 10), 9, true),
             ("a fifth is compacted", (60, 16_000, 10), 8, false),
         ];

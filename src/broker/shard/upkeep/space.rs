@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use streambus_metadata::DiskState;
+use streambus_metadata::{DiskState, SIXTH_VERSION};
 use streambus_proto::error_code::ErrorCode;
 use streambus_shards::{CoreId, Instant, disk, now, spawn, timeout};
 use streambus_storage::{Lane, LaneConditions};
@@ -90,11 +90,12 @@ impl FreeSpace {
     }
 
     /// What the lanes on this disk must know about its space.
-    fn conditions(&self) -> LaneConditions {
+    fn conditions(&self, may_merge_indexes: bool) -> LaneConditions {
         let mut steps = DEAD_PERCENT_BY_FILL.into_iter();
         let step = steps.rfind(|(from, _)| *from <= self.fill_percent());
         LaneConditions {
             may_write_once: true,
+            may_merge_indexes,
             is_short_of_space: self.is_low,
             dead_percent_max: step.map(|(_, percent)| percent),
             free_bytes_min: self.resume_bytes(),
@@ -138,15 +139,16 @@ impl FreeSpace {
     }
 }
 
-/// Passes the free space on to the lanes, and marks disks as slow or
+/// Passes the cluster version and the free space on to the lanes, and marks disks as slow or
 /// hanging. Call it about once a second.
 pub fn update_lane_conditions(shard: &Shard) {
+    let may_merge_indexes = shard.image(|image| image.version()) >= SIXTH_VERSION;
     let space = &shard.space;
     let has_others = shard.image(|image| image.disks(image.node()).is_some());
     space.has_other_disks.set(has_others);
     for (number, lane) in shard.lanes.working() {
         let disk = space.disk(lane);
-        lane.tend(disk.free_space.get().conditions());
+        lane.tend(disk.free_space.get().conditions(may_merge_indexes));
         let state = shard.image(|image| image.lane_state(image.node(), number));
         disk.is_slow.set(state == DiskState::Slow);
     }
@@ -475,7 +477,7 @@ mod tests {
         space.capacity_bytes = 11_000;
         for (free_bytes, percent) in [(11_000, 50), (5_001, 50), (5_000, 15), (3_000, 8), (0, 4)] {
             space.record(free_bytes);
-            assert_eq!(space.conditions().dead_percent_max, Some(percent));
+            assert_eq!(space.conditions(true).dead_percent_max, Some(percent));
         }
     }
 

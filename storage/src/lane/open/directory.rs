@@ -18,8 +18,10 @@ pub(super) struct Directory {
     manifest: bool,
     /// The epochs of the WAL files, in order.
     pub(super) wal: Vec<u64>,
-    tables: BTreeSet<u64>,
+    pub(super) tables: BTreeSet<u64>,
     catalogs: Vec<u64>,
+    /// The merged indexes, except those that the lane uses.
+    pub(super) indexes: BTreeSet<u64>,
     incomplete: Vec<String>,
     unknown: Vec<String>,
 }
@@ -38,6 +40,7 @@ impl Directory {
             wal: Vec::new(),
             tables: BTreeSet::new(),
             catalogs: Vec::new(),
+            indexes: BTreeSet::new(),
             incomplete: Vec::new(),
             unknown: Vec::new(),
         };
@@ -47,6 +50,7 @@ impl Directory {
                 FileKind::Wal { epoch } => found.wal.push(epoch),
                 FileKind::Table { id } => found.tables.extend([id]),
                 FileKind::Catalog { id } => found.catalogs.push(id),
+                FileKind::Index { id } => found.indexes.extend([id]),
                 FileKind::Incomplete => found.incomplete.push(name),
                 FileKind::Quarantine | FileKind::Reserve | FileKind::LostAndFound => {}
                 FileKind::Unknown => found.unknown.push(name),
@@ -119,6 +123,7 @@ impl Directory {
         let current = manifest.catalog.as_ref().map(|catalog| catalog.id);
         let outdated = self.catalogs.into_iter().filter(|id| Some(*id) != current);
         removed.extend(outdated.map(names::catalog));
+        removed.extend(self.indexes.into_iter().map(names::index));
         let obsolete: BTreeSet<&u64> = manifest.obsolete.iter().collect();
         for id in self.tables.iter().filter(|id| !manifest.has_table(**id)) {
             let list = if obsolete.contains(id) {

@@ -1,25 +1,72 @@
 //! Assigns the parts of the tables to their partitions.
 
+use std::collections::BTreeSet;
 use std::path::Path;
 use std::rc::Rc;
 
+use streambus_planted as planted;
 use streambus_proto::partition::PartitionKey;
 
 use super::LaneOpener;
+use super::directory::Directory;
 use crate::error::StorageError;
 use crate::lane::state::State;
 use crate::lane::tables::LiveTable;
-use crate::manifest::{Annotation, MANIFEST_VERSION, Manifest, PartitionEntry};
+use crate::manifest::{Annotation, MANIFEST_VERSION, Manifest, PartitionEntry, TableEntry};
 use crate::names;
 use crate::partition::{Partition, TableRange};
 use crate::table::reader::Table;
 
 impl LaneOpener {
-    /// Opens the tables and adds their parts to the partitions in the manifest.
+    /// Opens the merged indexes whose members are unchanged. The others stay in `directory`, which
+    /// deletes them.
+    pub(super) async fn indexes(
+        &self,
+        dir: &Path,
+        directory: &mut Directory,
+        manifest: &Manifest,
+    ) -> Vec<Table> {
+        let is_unchanged = |entry: &TableEntry| {
+            let tables = &manifest.tables;
+            let at = tables.binary_search_by_key(&entry.id, |known| known.id);
+            if planted::on("trust-a-stale-index") {
+                return at.is_ok();
+            }
+            at.is_ok_and(|at| tables.get(at) == Some(entry)) && directory.tables.contains(&entry.id)
+        };
+        let mut merged = Vec::new();
+        let mut taken = BTreeSet::new();
+        // An id that no manifest has seen will be given out again, or a repair has done so.
+        let known = directory.indexes.range(..manifest.next_table_id);
+        for id in known.rev().filter(|id| !manifest.has_table(**id)) {
+            let nonce = self.state.wal.nonce();
+            let table = match Table::open_merged(&self.table_files, dir, nonce, *id).await {
+                Ok(table) => table,
+                Err(error) => {
+                    tracing::info!(%error, "a merged index is incomplete; opening its tables");
+                    continue;
+                }
+            };
+            let mut members = table.merged().into_iter().flat_map(|index| &index.members);
+            if members.all(|it| is_unchanged(&it.entry) && !taken.contains(&it.entry.id)) {
+                taken.extend(table.member_ids());
+                drop(members);
+                merged.push(table.thinned(self.state.config.read_stride_bytes));
+            }
+        }
+        for table in &merged {
+            directory.indexes.remove(&table.id());
+        }
+        merged
+    }
+
+    /// Opens the tables that are in no `merged` index, and adds the parts of both to the partitions
+    /// in the manifest.
     pub(super) async fn tables(
         &mut self,
         dir: &Path,
         manifest: &Manifest,
+        merged: Vec<Table>,
     ) -> Result<(), StorageError> {
         // Manifests of earlier builds may contain partitions that were created after the floor. If
         // they exist, they are in the WAL.
@@ -37,15 +84,25 @@ impl LaneOpener {
             self.state.partitions.insert(partition);
         }
         let nonce = self.state.wal.nonce();
-        let mut ranges = Vec::new();
-        for entry in &manifest.tables {
+        let members: BTreeSet<u64> = merged.iter().flat_map(Table::member_ids).collect();
+        let merged = merged.into_iter().map(Rc::new);
+        let mut opened: Vec<LiveTable> = merged.map(|it| LiveTable::of_index(&it)).collect();
+        if !opened.is_empty() {
+            self.state.tables.allow_index_merges();
+        }
+        for entry in manifest
+            .tables
+            .iter()
+            .filter(|it| !members.contains(&it.id))
+        {
             let files = &self.table_files;
             let stride_bytes = self.state.config.read_stride_bytes;
             let table = Table::open(files, dir, nonce, entry, self.now_ms, stride_bytes).await?;
-            let table = Rc::new(table);
-            let mut live = LiveTable::new(Rc::clone(&table), entry.sequence_end, entry.merges);
-            live.replaced_parts.extend(&entry.replaced_parts);
-            live.clips.extend(entry.clipped_parts.iter().copied());
+            opened.push(LiveTable::stored(Rc::new(table), entry));
+        }
+        let mut ranges = Vec::new();
+        for live in opened {
+            let table = Rc::clone(&live.table);
             for (number, at) in (0_u32..).zip(0..table.footer.parts.len()) {
                 if live.replaced_parts.contains(&number) {
                     continue;
@@ -55,7 +112,7 @@ impl LaneOpener {
                     range.end = *end;
                 }
                 if range.end > range.start || range.part().index.is_empty() {
-                    ranges.push((entry.sequence_end, range));
+                    ranges.push((live.sequence_end, range));
                 }
             }
             self.state.tables.insert(live);

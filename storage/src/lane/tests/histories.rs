@@ -7,6 +7,7 @@
 //!
 //! `STREAMBUS_HISTORIES=2000` runs that many seeds, and `STREAMBUS_HISTORY=17` only this one.
 
+mod indexes;
 mod reference;
 
 use std::time::Duration;
@@ -15,6 +16,7 @@ use streambus_proto::records::Codec;
 use streambus_shards::sim::{self, Kill, RandomStream, Simulation, World};
 use streambus_shards::sleep;
 
+use self::indexes::IndexFaults;
 use self::reference::{KeyedRecord, Reference, State, marker_event, records_event};
 use super::power::one_fault;
 use super::*;
@@ -74,6 +76,8 @@ impl LaneObserver for Promises {
 #[derive(Debug, Clone, Copy, Default)]
 struct HistoryCounts {
     merges: u64,
+    index_merges: u64,
+    index_splits: u64,
     adopted_bytes: u64,
     cleanings: u64,
     cleaned_away_bytes: u64,
@@ -84,6 +88,8 @@ struct HistoryCounts {
 impl HistoryCounts {
     fn add(&mut self, stats: &LaneStats) {
         self.merges += stats.merges;
+        self.index_merges += stats.index_merges;
+        self.index_splits += stats.index_splits;
         self.adopted_bytes += stats.adopted_bytes;
         self.cleanings += stats.cleanings;
         self.cleaned_away_bytes += stats.cleaned_away_bytes;
@@ -533,7 +539,13 @@ async fn check(lane: &Rc<Lane>, references: &References, recovery: &Recovery) {
 }
 
 /// A busy writer leaves the keeper time only for flushes. So the `calm` lives have a slow one.
-async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>, calm: &'static [u64]) {
+/// With `index_faults`, the lane adopts its files, and its merged indexes suffer between lives.
+async fn lives(
+    world: World,
+    met: Rc<RefCell<HistoryCounts>>,
+    calm: &'static [u64],
+    index_faults: Option<Rc<IndexFaults>>,
+) {
     let host = world.add_host([10, 0, 0, 1].into());
     let disk = world.disk(host);
     disk.create_dir_all("/data");
@@ -543,7 +555,10 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>, calm: &'static [u6
         clean_keys_max: 4 + usize::try_from(world.below(RandomStream::Workload, 60)).unwrap(),
         ..keeping(world.below(RandomStream::Workload, 3))
     };
-    let config = super::drawn(&world, config);
+    let mut config = super::drawn(&world, config);
+    if index_faults.is_some() {
+        config = indexes::indexing(config);
+    }
     for life in 0..=LIVES {
         world.boot(host);
         let stats = Rc::new(RefCell::new(LaneStats::default()));
@@ -552,7 +567,11 @@ async fn lives(world: World, met: Rc<RefCell<HistoryCounts>>, calm: &'static [u6
         let of_lane = Rc::clone(&stats);
         let config = config.clone();
         let pause_us_max = if calm.contains(&life) { 4_000 } else { 400 };
+        let faults = index_faults.clone();
         let opened = world.spawn_on(host, async move {
+            if let Some(faults) = faults {
+                faults.strike(&of_life).await;
+            }
             let opened = Lane::open(Path::new(DIR), config).await;
             let (lane, recovery) = opened.unwrap_or_else(|error| panic!("life {life}: {error}"));
             assert!(recovery.quarantined.is_empty(), "life {life}: {recovery:?}");
@@ -586,22 +605,27 @@ fn number(variable: &str) -> Option<u64> {
     std::env::var(variable).ok()?.parse().ok()
 }
 
+/// The seeds that the environment asks for, or the first `usual` ones.
+fn seeds(usual: u64) -> std::ops::Range<u64> {
+    match number("STREAMBUS_HISTORY") {
+        Some(seed) => seed..seed + 1,
+        None => 0..number("STREAMBUS_HISTORIES").unwrap_or(usual),
+    }
+}
+
 #[test]
 fn random_histories_match_the_reference() {
     // Proves flushes, merges, rewrites, cleaning, filters, look-ups, retention and recovery
     // together, after any crash: partitions without compaction return exactly the appended batches,
     // and compacted ones return the newest committed record of each key.
     let met = Rc::new(RefCell::new(HistoryCounts::default()));
-    let seeds = match number("STREAMBUS_HISTORY") {
-        Some(seed) => seed..seed + 1,
-        None => 0..number("STREAMBUS_HISTORIES").unwrap_or(SEEDS),
-    };
+    let seeds = seeds(SEEDS);
     let count = seeds.end - seeds.start;
     let begun = seeds.start;
     for seed in seeds {
         let of_seed = Rc::clone(&met);
         let report = sim::run(Simulation::new(seed), move |world| {
-            lives(world, of_seed, &[1, 3])
+            lives(world, of_seed, &[1, 3], None)
         });
         if let Err(failure) = report.result {
             panic!("seed {seed}: {failure}\n{:#?}", report.notes);
@@ -644,7 +668,7 @@ fn planted_bugs_are_caught() {
         streambus_planted::plant(Some(bug));
         let fails = |seed: &u64| {
             let run = sim::run(Simulation::new(*seed), |world| {
-                lives(world, Rc::default(), &[])
+                lives(world, Rc::default(), &[], None)
             });
             run.result.is_err()
         };
