@@ -8,7 +8,14 @@ use tracing::span::{Attributes, Id, Record};
 use tracing::{Event, Level, Metadata, Subscriber};
 
 /// See the module.
-pub(crate) struct BrokerLog;
+pub struct BrokerLog;
+
+impl BrokerLog {
+    /// Runs `seeds` with the log lines of this thread among their events.
+    pub fn during<T>(seeds: impl FnOnce() -> T) -> T {
+        tracing::subscriber::with_default(BrokerLog, seeds)
+    }
+}
 
 impl Subscriber for BrokerLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {

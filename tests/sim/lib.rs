@@ -17,6 +17,7 @@
 
 #![forbid(unsafe_code)]
 
+pub mod broker_log;
 pub mod checkers;
 pub mod client;
 pub mod cluster;

@@ -1,7 +1,5 @@
 //! Soaks and replays seeds of the simulated world.
 
-mod broker_log;
-
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -60,7 +58,8 @@ fn main() -> ExitCode {
     let Command::Sim(sim) = argh::from_env::<Arguments>().command;
     run::hide_planned_panics();
     if sim.log {
-        tracing::subscriber::set_global_default(broker_log::BrokerLog).expect("it is the first");
+        tracing::subscriber::set_global_default(streambus_tests::broker_log::BrokerLog)
+            .expect("it is the first");
     }
     if sim.speed {
         println!("{}", speed::measure(SPEED_LENGTH));

@@ -54,7 +54,7 @@ pub fn check(files: &[FileOnDisk], allowance: Allowance) -> Vec<Breach> {
             breach(format!("{path} was made by no one that the node knows"));
         } else if extension(path) == "new" {
             breach(format!("{path} was begun and neither finished nor removed"));
-        } else if extension(path) == "tbl" {
+        } else if ["tbl", "idx"].contains(&extension(path)) {
             if allowance.empty {
                 breach(format!("{path} is left, and there is no topic"));
             }

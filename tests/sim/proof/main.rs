@@ -17,6 +17,7 @@ mod faults;
 mod former_replicas;
 mod gathering;
 mod healing;
+mod indexes;
 mod isolation;
 mod large_topic;
 mod late_writes;
