@@ -14,20 +14,20 @@ use streambus_shards::run_alone;
 use crate::process::eventually;
 
 /// A node that may never serve. Dropping it kills it.
-struct StartingNode {
+struct MigratingNode {
     process: Child,
     log: tempfile::NamedTempFile,
 }
 
-impl StartingNode {
-    fn spawn(mut command: Command) -> StartingNode {
+impl MigratingNode {
+    fn spawn(mut command: Command) -> MigratingNode {
         let log = tempfile::NamedTempFile::new().unwrap();
         command.env("STREAMBUS_LOG__LEVEL", "info");
         command.env("STREAMBUS_CLUSTER__RESTART_WAIT_MS", "0");
         command.stdout(Stdio::null());
         command.stderr(File::create(log.path()).unwrap());
         let process = spawn_stoppable(&mut command);
-        StartingNode { process, log }
+        MigratingNode { process, log }
     }
 
     fn has_logged(&mut self, words: &str) -> bool {
@@ -37,7 +37,7 @@ impl StartingNode {
     }
 }
 
-impl Drop for StartingNode {
+impl Drop for MigratingNode {
     fn drop(&mut self) {
         let _ = self.process.kill();
         let _ = self.process.wait();
@@ -87,7 +87,7 @@ pub(crate) fn interrupt(
 ) {
     // One voter is no majority. It changes nothing, however long it campaigns.
     let before = files(&data(0));
-    let mut alone = StartingNode::spawn(command(0));
+    let mut alone = MigratingNode::spawn(command(0));
     eventually("it waits", || alone.has_logged("migrating the cluster"));
     std::thread::sleep(Duration::from_secs(2));
     signal(alone.process.id(), "TERM");
@@ -96,7 +96,7 @@ pub(crate) fn interrupt(
     assert!(files(&data(0)) == before, "a file has changed");
 
     for moment in ["this node is the controller now", "opened a lane"] {
-        let mut nodes = [0, 1].map(|node| StartingNode::spawn(command(node)));
+        let mut nodes = [0, 1].map(|node| MigratingNode::spawn(command(node)));
         eventually(moment, || {
             nodes.iter_mut().any(|one| one.has_logged(moment))
         });

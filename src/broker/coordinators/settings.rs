@@ -248,6 +248,10 @@ mod tests {
             offset_metadata_max_bytes: 15,
             offsets_retention: Duration::from_mins(16),
             offsets_retention_check_interval: millis(17),
+            streams: StreamsSettings {
+                max_size: count(i32::MAX),
+                ..StreamsSettings::default()
+            },
             ..GroupSettings::default()
         };
         assert_eq!(group_settings(&image), expected);

@@ -210,7 +210,7 @@ async fn ask_until_it_ends(
 
 #[cfg(test)]
 mod tests {
-    use streambus_metadata::{CLUSTER_ENDPOINT, Change, Endpoint, Member, NodeId, Registration};
+    use streambus_metadata::{Change, Member, NodeId};
     use streambus_proto::error_code::ErrorCode;
     use streambus_proto::ids::TopicId;
     use streambus_settings::cluster::ClusterConfig;
@@ -236,21 +236,15 @@ mod tests {
         })
     }
 
-    /// Registers a node with one core, and listens in its place.
+    /// Adds a member, and listens in its place.
     fn other_node(shard: &Rc<Shard>) -> (NodeId, Listener) {
-        let endpoint = Endpoint {
-            name: CLUSTER_ENDPOINT.to_owned(),
-            host: "10.0.0.1".to_owned(),
-            port: 1,
-            core_ports: vec![7],
-        };
-        let registration = Registration {
-            lanes: 1,
-            listeners: vec![endpoint],
-            ..Registration::default()
-        };
         let node = NodeId(1);
-        absorb(shard, Change::NodeRegistered { node, registration });
+        let voters = vec![Member {
+            raft_id: 1,
+            node,
+            address: "10.0.0.1:7".to_owned(),
+        }];
+        absorb(shard, Change::VotersSet { voters });
         let listener = Listener::bind(([10, 0, 0, 1], 7).into(), false).unwrap();
         (node, listener)
     }
@@ -274,13 +268,10 @@ mod tests {
                     .messenger
                     .ask_core((node, 0), CountPartitions(TopicId([99; 16])))
             };
+            // The ask of the tests has version 2.
+            absorb(&shard, Change::VersionFinalized { version: 1 });
             assert_eq!(ask().await, None);
-            let voters = vec![Member {
-                raft_id: 1,
-                node,
-                address: "10.0.0.1:7".to_owned(),
-            }];
-            absorb(&shard, Change::VotersSet { voters });
+            absorb(&shard, Change::VersionFinalized { version: 2 });
             let answer = ask().await.unwrap();
             assert_eq!(answer.0, Err(ErrorCode::UnknownTopicId));
         });
@@ -288,7 +279,13 @@ mod tests {
 
     async fn stuck(shard: Rc<Shard>) {
         let (node, listener) = other_node(&shard);
-        let _stuck = spawn(network().accept(listener, async |stream| show_life(&stream).await));
+        let control = network();
+        let core = network();
+        control.pass_to_cores(move |connection| {
+            core.adopt(connection, async |stream| show_life(&stream).await);
+            std::future::ready(())
+        });
+        let _stuck = spawn(control.accept(listener, async |_| {}));
         let asks = Asks::new(shard, network(), answer_all);
         for (request_timeout_ms, seconds) in [(8_000, 8), (1_000, 1)] {
             asks.network.configure(&ClusterConfig {
