@@ -217,7 +217,7 @@ fn a_kill_of_all_nodes_loses_no_record() {
             rig.kill_processes();
             rig.all_is_well(replicas.unsigned_abs().into()).await;
             assert_eq!(rig.sum_of(LOSSES), 0);
-            assert!(rig.records(700).await.contains(&(2, 30)));
+            assert!(rig.records(1_000).await.contains(&(2, 30)));
         });
     }
 }
@@ -247,6 +247,7 @@ fn a_transaction_syncs_in_a_topic_that_caches_locally() {
 #[test]
 fn batches_of_the_other_mode_are_synced_before_local_ones_count() {
     in_a_cluster(3, |rig| async move {
+        rig.alter(("min.insync.replicas", "2")).await;
         rig.alter(("write.caching", "true")).await;
         sleep(CHECKED).await;
         rig.write_unsynced(&ALL).await;

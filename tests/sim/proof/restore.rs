@@ -65,10 +65,8 @@ impl Rig {
 
     /// A client without connections to earlier starts. It knows only node 2, which always runs.
     pub(crate) fn new_client(&self) -> Rc<Client> {
-        Client::new(
-            vec![self.nth(2).bootstrap(CORE_PORT)],
-            ClientConfig::default(),
-        )
+        let third = self.others.get(1).unwrap_or(&self.node);
+        Client::new(vec![third.bootstrap(CORE_PORT)], ClientConfig::default())
     }
 
     /// The brokers in the ISR of each partition.
