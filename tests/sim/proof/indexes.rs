@@ -8,7 +8,6 @@ const FIRST_SEED: u64 = 1_000;
 const MERGING_SEEDS: usize = 3;
 
 #[test]
-#[ignore = "slow"]
 fn seeds_that_merge_indexes_keep_every_promise() {
     hide_planned_panics();
     let merges_indexes = |seed: &u64| {
@@ -16,9 +15,7 @@ fn seeds_that_merge_indexes_keep_every_promise() {
         assert!(outcome.is_sound(), "{}", outcome.story());
         let notes = outcome.notes.iter();
         let merges = notes.filter(|(_, note)| note.contains("merged the indexes"));
-        let count = merges.count();
-        println!("seed {seed}: {count} merged indexes");
-        count > 0
+        merges.count() > 0
     };
     // Only these seeds adopt log files.
     let seeds = (FIRST_SEED..FIRST_SEED + 130).filter(|seed| seed % 13 >= 7);

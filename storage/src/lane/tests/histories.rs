@@ -650,11 +650,11 @@ fn random_histories_match_the_reference() {
 /// Planted bugs in storage, each with the number of seeds within which it must be found, and
 /// the seed that found it last. That one is tried first: update it when the test gets slow.
 const PLANTED: [(&str, u64, u64); 6] = [
-    ("adopt-before-sync", 100, 3),
-    ("forget-the-adopted-name", 100, 3),
-    ("no-directory-sync", 400, 195),
-    ("truncate-before-durable", 100, 0),
-    ("clip-too-late", 400, 4),
+    ("adopt-before-sync", 100, 4),
+    ("forget-the-adopted-name", 100, 6),
+    ("no-directory-sync", 400, 14),
+    ("truncate-before-durable", 100, 2),
+    ("clip-too-late", 400, 6),
     ("keep-a-younger-snapshot", 100, 0),
 ];
 

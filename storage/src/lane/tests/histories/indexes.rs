@@ -33,7 +33,7 @@ impl IndexFaults {
         for name in disk::list(dir).unwrap_or_default() {
             if name.starts_with("index-") {
                 let bytes = disk::read_file(&dir.join(&name)).await.unwrap();
-                self.0.borrow_mut().insert(name, bytes.to_vec());
+                self.0.borrow_mut().insert(name, bytes);
             }
         }
         let seen = self.0.borrow().clone();
