@@ -275,6 +275,7 @@ impl ColdRead {
         self.lane.size_cache(true);
         let mut next = self.from;
         let mut is_sequential = false;
+        let is_known = readers.borrow().place(self.key, self.from).is_some();
         let mut has_shared = false;
         let mut last_read = None;
         let share = self.lane.reader_share();
@@ -340,7 +341,13 @@ impl ColdRead {
             batches.bytes += read.pieces.iter().map(|piece| piece.len()).sum::<usize>();
             batches.bufs.extend(unpinned(read.pieces));
             last_read = Some((Rc::clone(table), read.range.end));
-            self.lane.sort_if_reread(table);
+            // A consumer of many partitions reads alone too, in its first fetch and for some
+            // partitions that run ahead. That is no reason to sort.
+            if readers.borrow_mut().is_amid_sharing(has_shared, now()) {
+                table.reread_bytes.set(0);
+            } else if is_known {
+                self.lane.sort_if_reread(table);
+            }
             if read.is_full {
                 break;
             }

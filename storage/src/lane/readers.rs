@@ -13,6 +13,8 @@ use streambus_shards::Instant;
 const ENDS_MAX: usize = 16_384;
 /// A reader that pauses for longer counts as a new one.
 const REMEMBERED: Duration = Duration::from_mins(1);
+/// A lone read this soon after a shared one probably belongs to the same consumer.
+const SHARING_LASTS: Duration = Duration::from_secs(10);
 
 /// A table, and the position of a batch in it.
 pub(super) type TablePlace = (u64, u64);
@@ -33,6 +35,7 @@ pub(super) struct ColdReaders {
     count: usize,
     /// The ends among short runs from which a reader is expected to go on.
     file_places: BTreeMap<(PartitionKey, Offset), FilePlace>,
+    last_shared: Option<Instant>,
     /// The size of each batch that was read and then did not fit its answer. A fetch of many
     /// partitions with large batches would read them all again for each one that it returns.
     too_large: BTreeMap<(PartitionKey, Offset), u64>,
@@ -60,6 +63,13 @@ impl ColdReaders {
     /// The readers that wait among short runs, by partition and next offset.
     pub(super) fn file_places(&self) -> &BTreeMap<(PartitionKey, Offset), FilePlace> {
         &self.file_places
+    }
+
+    /// Counts a read that `is_shared` or not. Returns whether this one or a recent one was.
+    pub(super) fn is_amid_sharing(&mut self, is_shared: bool, now: Instant) -> bool {
+        self.last_shared = is_shared.then_some(now).or(self.last_shared);
+        self.last_shared
+            .is_some_and(|last| now.since(last) < SHARING_LASTS)
     }
 
     /// Adds the place in its file to an end.

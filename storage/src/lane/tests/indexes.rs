@@ -203,14 +203,14 @@ fn small_keyed_batches_are_written_once_and_their_index_stays_small() {
 #[ignore = "slow"]
 fn random_keys_cost_as_little_with_the_default_sizes() {
     // Two tables stay as they are, and eight get a merged index.
-    let config = LaneConfig {
+    let config = || LaneConfig {
         unmerged_index_bytes: 400 * crate::merge::PART_MEMORY_BYTES,
         scrub_bytes_per_second: 0,
         ..LaneConfig::default()
     };
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
-        let lane = opened(dir.path(), config).await;
+        let lane = opened(dir.path(), config()).await;
         load_each(&lane, 100, 0..790).await;
         let stats = lane.stats();
         let written = stats.written_bytes() * 1_000 / stats.appended_bytes;
@@ -218,6 +218,11 @@ fn random_keys_cost_as_little_with_the_default_sizes() {
         assert!(written < 1_150 && stats.index_merges == 1, "{stats:?}");
         let (requests, bytes) = cost_of_reading(&lane, 0..100).await;
         assert!(bytes <= 130 && requests <= 50);
+        consume(&lane, 0..100).await;
+        until(|| is_settled(&lane)).await;
+        assert_eq!(lane.stats().merges, 0, "shared reads are no reason to sort");
+        lane.close().await.unwrap();
+        let lane = opened(dir.path(), config()).await;
         let (requests, _) = cost_of_reading(&lane, 7..8).await;
         assert!(requests <= 2 * 85);
         lane.close().await.unwrap();
