@@ -9,7 +9,7 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use streambus_broker_shard::asks::{Coordinate, CoordinatorRequest};
 use streambus_broker_shard::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
-use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, verify};
+use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
 use streambus_metadata::tables::GroupConfigs;
 use streambus_metadata::{Change, Delta, NodeView, Topic};
 use streambus_proto::api::ApiKey;
@@ -297,7 +297,8 @@ impl GroupCoordinator {
         };
         let asker = Asker::TxnOffsetCommit(client.version);
         let id = &request.transactional_id;
-        let verified = verify::verify(&self.shard, log.key(), &batch, id, asker).await?;
+        let verifier = &self.shard.writers.verifier;
+        let verified = verifier.verify(log.key(), &batch, id, asker).await?;
         // Clients know no other code for a coordinator that has moved. Java's stop at any other.
         let admission = log.admit(&batch, verified);
         match admission.map_err(|_| ErrorCode::NotCoordinator)? {

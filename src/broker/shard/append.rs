@@ -27,11 +27,13 @@ use std::time::Duration;
 
 use streambus_planted as planted;
 use streambus_rules::partition::conditions::BatchConditions;
+use streambus_rules::partition::refusals::TopicRef;
 use streambus_shards::sync::{Line, Place};
 use streambus_shards::{now, spawn};
 use streambus_storage::Lane;
 use streambus_telemetry::CoreMetrics;
 
+use super::LongWork;
 use super::asks::AppendItem;
 use super::commit_times::CommitTimes;
 use super::hosted::Partitions;
@@ -39,13 +41,12 @@ use super::image::CoreImage;
 use super::inspect::{InspectionOutcome, SoundBatch};
 use super::lease::NodeLease;
 use super::lifecycle::Lifecycle;
-use super::parts::BaseParts;
+use super::parts::{BaseParts, WriterParts};
 use super::producers::KnownProducers;
 use super::refused::RefusedBatches;
 use super::scans::Scans;
 use super::upkeep::Space;
 use super::validation::SchemaChecks;
-use super::{LongWork, Shard, verify};
 pub(super) use checks::CheckedBatch;
 pub(super) use state::{AppendProgress, AppendState, Goal};
 
@@ -220,6 +221,39 @@ impl Appender {
         }
     }
 
+    /// Remembers batches as refused if their partitions move between this node's cores:
+    ///
+    /// 1. This core sends the batch with sequence 0 to the old core, which may refuse it.
+    /// 2. The move ends, and this core sends the batch with sequence 5 to the new core.
+    /// 3. The new core has never heard of sequence 0. Only this core has seen both batches, so it names
+    ///    0 in [`AppendItem::awaited`].
+    ///
+    /// If the old core appends sequence 0, the partition knows the producer and ignores the entry.
+    pub(super) fn remember_if_moving(&self, items: &[AppendItem]) {
+        self.image.with(|image| {
+            for item in items {
+                if image.core_move(item.key, image.node()).is_some() {
+                    let topic = TopicRef::Id(item.key.topic);
+                    self.refused.remember(topic, item.key.index, &item.records);
+                }
+            }
+        });
+    }
+
+    /// Updates the produce metrics. Refusals and duplicates do not count.
+    fn count_appended(&self, items: &[AppendItem], states: &[AppendState]) {
+        let metrics = &self.metrics.produce;
+        for (item, state) in items.iter().zip(states) {
+            if let AppendState::Committing { receipt, .. } = state
+                && receipt.record_count > 0
+            {
+                metrics.bytes.increment(item.records.len() as u64);
+                metrics.records.increment(u64::from(receipt.record_count));
+                metrics.batches.increment(1);
+            }
+        }
+    }
+
     /// Queues a request of another core behind the earlier ones.
     pub(super) fn join_remote_line(&self) -> Place {
         self.remote_appends.join()
@@ -241,16 +275,16 @@ impl Appender {
 /// appended in the order of these calls. While the disk has no space, batches in line are
 /// refused when it is their turn. `scans_left` is as for [`crate::inspect::inspect`].
 pub(super) fn begin_append(
-    shard: &Rc<Shard>,
+    writers: &WriterParts,
     item: &AppendItem,
     scans_left: &mut usize,
 ) -> AppendProgress {
-    let appender = &shard.writers.appender;
+    let appender = &writers.appender;
     let checked = match appender.check_batch(item, scans_left) {
         Ok(checked) => checked,
         Err(refusal) => return AppendProgress::Done(AppendState::Refused(refusal)),
     };
-    match verify::queue_if_unverified(shard, item, checked) {
+    match writers.verifier.queue_if_unverified(item, checked) {
         ControlFlow::Break(queued) => queued,
         ControlFlow::Continue(checked) => appender.append_or_queue(item, checked),
     }
@@ -262,11 +296,11 @@ pub(super) fn begin_append(
 /// connection ensures that by reading no request meanwhile. A request from another core holds
 /// `turn`, its place in the line of [`Appender::join_remote_line`].
 pub(super) async fn append_here(
-    shard: &Rc<Shard>,
+    writers: &WriterParts,
     items: &[AppendItem],
     turn: Option<Place>,
 ) -> Vec<AppendState> {
-    shard.writers.producers.enforce_memory_limit();
+    writers.producers.enforce_memory_limit();
     let mut scans_left = SCANS_AT_ONCE_MAX;
     let mut work = LongWork::default();
     let mut step_bytes = 0;
@@ -279,12 +313,13 @@ pub(super) async fn append_here(
             step_bytes = 0;
         }
         step_bytes += item.records.len() + BATCH_OVERHEAD_BYTES;
-        begun.push(begin_append(shard, item, &mut scans_left));
+        begun.push(begin_append(writers, item, &mut scans_left));
     }
     drop(turn);
     let mut states = Vec::with_capacity(begun.len());
     for progress in begun {
         states.push(progress.done().await);
     }
+    writers.appender.count_appended(items, &states);
     states
 }

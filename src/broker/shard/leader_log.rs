@@ -138,7 +138,7 @@ impl LeaderLog {
         };
         // The batch takes its place now, before the future is polled. No scans are needed.
         let is_led = self.led().map(drop);
-        let begun = is_led.map(|()| append::begin_append(&self.shard, &item, &mut 0));
+        let begun = is_led.map(|()| append::begin_append(&self.shard.writers, &item, &mut 0));
         async move {
             match begun?.done().await {
                 AppendState::Committing { goal, .. } => Ok(goal.offset),

@@ -12,7 +12,7 @@
 //! | which part needs which | `parts` | |
 //! | what the metadata say | `image` | `CoreImage` |
 //! | what one core can ask another | `asks` | `Messenger` |
-//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` | `Appender`, `SchemaChecks`, `KnownProducers` |
+//! | how a batch gets into a log | `append`, `inspect`, `scans`, `validation`, `verify` | `Appender`, `Verifier`, `SchemaChecks`, `KnownProducers` |
 //! | how a transaction ends in a log | `asks/write_markers` | `MarkerWriter` |
 //! | how anyone reads records | `reader` | `PartitionReader` |
 //! | what a fetch may see | `asks/read` | `Fetcher` |

@@ -39,7 +39,7 @@ use super::shares::CoreShares;
 use super::tiers::{TierKeeper, Tiers};
 use super::upkeep::{Checkpoints, InSyncKeeper, Retention, ShardMetrics, Space, TombstoneKeeper};
 use super::validation::SchemaChecks;
-use super::verify::Verifications;
+use super::verify::Verifier;
 
 /// The parts that are built first. Each later part clones only those that it uses.
 #[derive(Clone)]
@@ -63,6 +63,7 @@ pub(super) struct BaseParts {
 pub struct WriterParts {
     pub producers: Rc<KnownProducers>,
     pub validation: Rc<SchemaChecks>,
+    pub verifier: Rc<Verifier>,
     pub(super) appender: Rc<Appender>,
     pub(super) markers: MarkerWriter,
     pub(super) mirrors: MirrorWriter,
@@ -91,8 +92,7 @@ pub struct ClusterParts {
 /// How a core reaches its coordinators.
 pub struct CoordinatorParts {
     pub observers: Rc<Observers>,
-    pub transactions: TransactionLink,
-    pub(super) verifications: Verifications,
+    pub transactions: Rc<TransactionLink>,
     pub(super) shares: CoreShares,
 }
 
@@ -180,8 +180,11 @@ pub(super) fn assemble(
     let appender = Rc::new(Appender::new(&base, &producers, &validation));
     let replicas = ReplicaParts::new(&base, &producers, &observers);
     let copies = Rc::new(Copies::new(&base, &observers, &moves));
+    let messenger = Messenger::new(&base, mesh.clone(), shard);
+    let transactions = Rc::<TransactionLink>::default();
+    let verifier = Verifier::new(&base, &producers, &appender, &transactions, &messenger);
     Shard {
-        messenger: Messenger::new(&base, mesh.clone(), shard),
+        messenger,
         mesh,
         controller,
         lane_watch: std::cell::OnceCell::new(),
@@ -210,6 +213,7 @@ pub(super) fn assemble(
             ),
             producers,
             validation,
+            verifier: Rc::new(verifier),
             appender,
         },
         cluster: ClusterParts {
@@ -218,8 +222,7 @@ pub(super) fn assemble(
         },
         coordinators: CoordinatorParts {
             observers,
-            transactions: TransactionLink::default(),
-            verifications: Verifications::default(),
+            transactions,
             shares: CoreShares::default(),
         },
         replicas,

@@ -258,7 +258,10 @@ async fn client(shard: Rc<Shard>) {
             origin,
             writer: None,
         };
-        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         let code = outcome[0]
             .as_ref()
             .err()
@@ -312,7 +315,11 @@ async fn two_lanes(_: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        asks::append(&shard, vec![item]).await.committed().await[0].is_ok()
+        asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await[0]
+            .is_ok()
     };
     let of_other_lane = shard.lanes.get(1).unwrap().decompressions().join();
     let second = Duration::from_secs(1);

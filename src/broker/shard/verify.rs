@@ -22,14 +22,16 @@ use streambus_shards::sync::Line;
 use streambus_shards::{spawn, timeout};
 use streambus_storage::PartitionKey;
 
-use super::append::{AppendProgress, AppendState, CheckedBatch};
+use super::append::{AppendProgress, AppendState, Appender, CheckedBatch};
+use super::asks;
 use super::asks::{AppendItem, AppendOrigin, AppendRefusal};
 use super::remote::{ParticipationQuery, Request};
-use super::{Shard, asks};
 use crate::Messenger;
 use crate::asks::TransactionLink;
 use crate::hosted::Partitions;
 use crate::lease::NodeLease;
+use crate::parts::BaseParts;
+use crate::producers::KnownProducers;
 
 /// The most times that the coordinator is asked about one batch. Two are usual:
 ///
@@ -38,17 +40,43 @@ use crate::lease::NodeLease;
 /// 3. The marker has made the answer outdated, so the partition asks again. That answer holds.
 const ATTEMPTS_MAX: usize = 3;
 
-/// The queues of batches that wait for verification.
-#[derive(Default)]
-pub(super) struct Verifications(RefCell<FxHashMap<(PartitionKey, ProducerId), Rc<Line>>>);
+/// Asks transaction coordinators about the batches of this core's partitions.
+pub struct Verifier {
+    /// The queues of batches that wait for verification.
+    lines: RefCell<FxHashMap<(PartitionKey, ProducerId), Rc<Line>>>,
+    partitions: Rc<Partitions>,
+    lease: Rc<NodeLease>,
+    producers: Rc<KnownProducers>,
+    appender: Rc<Appender>,
+    transactions: Rc<TransactionLink>,
+    messenger: Messenger,
+}
 
-impl Verifications {
+impl Verifier {
+    pub(super) fn new(
+        base: &BaseParts,
+        producers: &Rc<KnownProducers>,
+        appender: &Rc<Appender>,
+        transactions: &Rc<TransactionLink>,
+        messenger: &Messenger,
+    ) -> Verifier {
+        Verifier {
+            lines: RefCell::default(),
+            partitions: Rc::clone(&base.partitions),
+            lease: Rc::clone(&base.lease),
+            producers: Rc::clone(producers),
+            appender: Rc::clone(appender),
+            transactions: Rc::clone(transactions),
+            messenger: messenger.clone(),
+        }
+    }
+
     fn line(&self, key: PartitionKey, producer: ProducerId) -> Option<Rc<Line>> {
-        self.0.borrow().get(&(key, producer)).cloned()
+        self.lines.borrow().get(&(key, producer)).cloned()
     }
 
     fn remove_if_empty(&self, key: PartitionKey, producer: ProducerId) {
-        let mut lines = self.0.borrow_mut();
+        let mut lines = self.lines.borrow_mut();
         if lines
             .get(&(key, producer))
             .is_some_and(|line| line.is_empty())
@@ -60,69 +88,162 @@ impl Verifications {
     fn create_line(&self, key: PartitionKey, producer: ProducerId) -> Rc<Line> {
         let line = Rc::<Line>::default();
         let before = self
-            .0
+            .lines
             .borrow_mut()
             .insert((key, producer), Rc::clone(&line));
         assert!(before.is_none(), "{producer:?} has two queues for {key}");
         line
     }
-}
 
-/// Queues a client's batch for verification, if it starts a transaction in its partition or
-/// follows a batch that does. A task then appends the batch. Any other batch is returned in
-/// `Continue`, for the caller to append.
-pub(super) fn queue_if_unverified(
-    shard: &Rc<Shard>,
-    item: &AppendItem,
-    checked: CheckedBatch,
-) -> ControlFlow<AppendProgress, CheckedBatch> {
-    let facts = match checked.inspected.transactional_facts() {
-        Some(facts) if item.origin == AppendOrigin::Client => facts,
-        _ => return ControlFlow::Continue(checked),
-    };
-    let Some(producer) = facts.producer.map(|producer| producer.producer_id) else {
-        return ControlFlow::Continue(checked);
-    };
-    let key = item.key;
-    let line = match shard.coordinators.verifications.line(key, producer) {
-        Some(line) => line,
-        None if verification_guard(&shard.partitions, key, &facts).is_none() => {
-            return ControlFlow::Continue(checked);
-        }
-        // A node that is cut off can't reach the coordinator either. The append refuses the batch
-        // with `NOT_LEADER_OR_FOLLOWER`, and only that error sends the client to another node.
-        None if is_cut_off(&shard.lease, &shard.partitions, key) => {
-            return ControlFlow::Continue(checked);
-        }
-        None => shard.coordinators.verifications.create_line(key, producer),
-    };
-    let place = line.join();
-    let shard = Rc::clone(shard);
-    let mut item = item.clone();
-    let task = spawn(async move {
-        place.first().await;
-        let state = match verify_batch(&shard, &item, &facts).await {
-            Ok(verified) => {
-                if let Some(verified) = verified {
-                    item.origin = AppendOrigin::VerifiedClient(verified);
-                }
-                let appender = &shard.writers.appender;
-                appender.append_or_queue(&item, checked).done().await
-            }
-            Err(refusal) => {
-                if let Some(mut led) = shard.partitions.led_mut(key) {
-                    let partition = &mut led.partition;
-                    shard.writers.producers.keep_order(partition, key, &facts);
-                }
-                AppendState::Refused(refusal)
-            }
+    /// Queues a client's batch for verification, if it starts a transaction in its partition or
+    /// follows a batch that does. A task then appends the batch. Any other batch is returned in
+    /// `Continue`, for the caller to append.
+    pub(super) fn queue_if_unverified(
+        self: &Rc<Self>,
+        item: &AppendItem,
+        checked: CheckedBatch,
+    ) -> ControlFlow<AppendProgress, CheckedBatch> {
+        let facts = match checked.inspected.transactional_facts() {
+            Some(facts) if item.origin == AppendOrigin::Client => facts,
+            _ => return ControlFlow::Continue(checked),
         };
-        drop(place);
-        let verifications = &shard.coordinators.verifications;
-        verifications.remove_if_empty(key, producer);
-        state
-    });
-    ControlFlow::Break(AppendProgress::InLine(task.lasting()))
+        let Some(producer) = facts.producer.map(|producer| producer.producer_id) else {
+            return ControlFlow::Continue(checked);
+        };
+        let key = item.key;
+        let line = match self.line(key, producer) {
+            Some(line) => line,
+            None if verification_guard(&self.partitions, key, &facts).is_none() => {
+                return ControlFlow::Continue(checked);
+            }
+            // A node that is cut off can't reach the coordinator either. The append refuses the
+            // batch with `NOT_LEADER_OR_FOLLOWER`, and only that error sends the client to another
+            // node.
+            None if is_cut_off(&self.lease, &self.partitions, key) => {
+                return ControlFlow::Continue(checked);
+            }
+            None => self.create_line(key, producer),
+        };
+        let place = line.join();
+        let verifier = Rc::clone(self);
+        let mut item = item.clone();
+        let task = spawn(async move {
+            place.first().await;
+            let state = match verifier.verify_batch(&item, &facts).await {
+                Ok(verified) => {
+                    if let Some(verified) = verified {
+                        item.origin = AppendOrigin::VerifiedClient(verified);
+                    }
+                    let appender = &verifier.appender;
+                    appender.append_or_queue(&item, checked).done().await
+                }
+                Err(refusal) => {
+                    if let Some(mut led) = verifier.partitions.led_mut(key) {
+                        let partition = &mut led.partition;
+                        verifier.producers.keep_order(partition, key, &facts);
+                    }
+                    AppendState::Refused(refusal)
+                }
+            };
+            drop(place);
+            verifier.remove_if_empty(key, producer);
+            state
+        });
+        ControlFlow::Break(AppendProgress::InLine(task.lasting()))
+    }
+
+    /// As [`Verifier::verify`], for the batch of a produce request.
+    async fn verify_batch(
+        &self,
+        item: &AppendItem,
+        facts: &BatchFacts,
+    ) -> Result<Option<Verification>, AppendRefusal> {
+        let Some(writer) = &item.writer else {
+            let message =
+                "the batch is part of a transaction, and the request has no transactional id";
+            let code = ErrorCode::TransactionalIdAuthorizationFailed;
+            return Err(AppendRefusal::new(code, message.to_owned()));
+        };
+        let asker = Asker::Produce(writer.produce_version);
+        let verified = self.verify(item.key, facts, &writer.transactional_id, asker);
+        verified.await.map_err(|code| {
+        let message = "the coordinator of the transaction does not know that this partition takes part in it now";
+        AppendRefusal::new(code, message.to_owned())
+    })
+    }
+
+    /// Asks the coordinator about a batch that would start a transaction in a partition of this
+    /// core. With transactions v2, this also adds the partition to the transaction. Returns `None`
+    /// if there is no need to ask.
+    ///
+    /// # Errors
+    /// The code for the client, which depends on the client's version.
+    pub async fn verify(
+        &self,
+        key: PartitionKey,
+        facts: &BatchFacts,
+        transactional_id: &str,
+        asker: Asker,
+    ) -> Result<Option<Verification>, ErrorCode> {
+        let mut verified = None;
+        for _ in 0..ATTEMPTS_MAX {
+            verified = self
+                .verify_once(key, facts, transactional_id, asker)
+                .await?;
+            let is_outdated = verified.is_some_and(|verified| {
+                self.partitions.led(key).is_some_and(|led| {
+                    let admission = led.partition.admit_verified(facts, usize::MAX, verified);
+                    matches!(admission, Admission::VerifyFirst(_))
+                })
+            });
+            if !is_outdated {
+                break;
+            }
+        }
+        Ok(verified)
+    }
+
+    /// One attempt of [`Verifier::verify`].
+    async fn verify_once(
+        &self,
+        key: PartitionKey,
+        facts: &BatchFacts,
+        transactional_id: &str,
+        asker: Asker,
+    ) -> Result<Option<Verification>, ErrorCode> {
+        let guard = verification_guard(&self.partitions, key, facts);
+        let (Some(guard), Some(producer)) = (guard, facts.producer) else {
+            return Ok(None);
+        };
+        let is_v2 = asker.version() == TransactionVersion::V2;
+        let verified = Verification {
+            asked: guard,
+            epoch_is_new: is_v2,
+        };
+        let (topic, is_enabled) = self.messenger.image.with(|image| {
+            let topic = image.topic_by_id(key.topic);
+            let is_enabled = image.settings().transactions.partition_verification_enable;
+            (topic.map(|topic| (&*topic.name).into()), is_enabled)
+        });
+        // With transactions v2 the question also adds the partition, so no setting turns it off.
+        if !is_v2 && !is_enabled {
+            return Ok(Some(verified));
+        }
+        let question = ParticipationQuery {
+            transactional_id: transactional_id.into(),
+            producer: ProducerIdAndEpoch {
+                id: producer.producer_id,
+                epoch: producer.producer_epoch,
+            },
+            partition: TopicPartition {
+                topic: topic.ok_or(ErrorCode::UnknownTopicOrPartition)?,
+                index: key.index,
+            },
+            asker,
+        };
+        ask_coordinator(&self.transactions, &self.messenger, question).await?;
+        Ok(Some(verified))
+    }
 }
 
 fn is_cut_off(lease: &NodeLease, partitions: &Partitions, key: PartitionKey) -> bool {
@@ -142,96 +263,6 @@ fn verification_guard(
         Admission::VerifyFirst(guard) => Some(guard),
         _ => None,
     }
-}
-
-/// As [`verify`], for the batch of a produce request.
-async fn verify_batch(
-    shard: &Shard,
-    item: &AppendItem,
-    facts: &BatchFacts,
-) -> Result<Option<Verification>, AppendRefusal> {
-    let Some(writer) = &item.writer else {
-        let message = "the batch is part of a transaction, and the request has no transactional id";
-        let code = ErrorCode::TransactionalIdAuthorizationFailed;
-        return Err(AppendRefusal::new(code, message.to_owned()));
-    };
-    let asker = Asker::Produce(writer.produce_version);
-    let verified = verify(shard, item.key, facts, &writer.transactional_id, asker);
-    verified.await.map_err(|code| {
-        let message = "the coordinator of the transaction does not know that this partition takes part in it now";
-        AppendRefusal::new(code, message.to_owned())
-    })
-}
-
-/// Asks the coordinator about a batch that would start a transaction in a partition of this
-/// core. With transactions v2, this also adds the partition to the transaction. Returns `None` if
-/// there is no need to ask.
-///
-/// # Errors
-/// The code for the client, which depends on the client's version.
-pub async fn verify(
-    shard: &Shard,
-    key: PartitionKey,
-    facts: &BatchFacts,
-    transactional_id: &str,
-    asker: Asker,
-) -> Result<Option<Verification>, ErrorCode> {
-    let mut verified = None;
-    for _ in 0..ATTEMPTS_MAX {
-        verified = verify_once(shard, key, facts, transactional_id, asker).await?;
-        let is_outdated = verified.is_some_and(|verified| {
-            shard.partitions.led(key).is_some_and(|led| {
-                let admission = led.partition.admit_verified(facts, usize::MAX, verified);
-                matches!(admission, Admission::VerifyFirst(_))
-            })
-        });
-        if !is_outdated {
-            break;
-        }
-    }
-    Ok(verified)
-}
-
-/// One attempt of [`verify`].
-async fn verify_once(
-    shard: &Shard,
-    key: PartitionKey,
-    facts: &BatchFacts,
-    transactional_id: &str,
-    asker: Asker,
-) -> Result<Option<Verification>, ErrorCode> {
-    let guard = verification_guard(&shard.partitions, key, facts);
-    let (Some(guard), Some(producer)) = (guard, facts.producer) else {
-        return Ok(None);
-    };
-    let is_v2 = asker.version() == TransactionVersion::V2;
-    let verified = Verification {
-        asked: guard,
-        epoch_is_new: is_v2,
-    };
-    let (topic, is_enabled) = shard.image(|image| {
-        let topic = image.topic_by_id(key.topic);
-        let is_enabled = image.settings().transactions.partition_verification_enable;
-        (topic.map(|topic| (&*topic.name).into()), is_enabled)
-    });
-    // With transactions v2 the question also adds the partition, so no setting turns it off.
-    if !is_v2 && !is_enabled {
-        return Ok(Some(verified));
-    }
-    let question = ParticipationQuery {
-        transactional_id: transactional_id.into(),
-        producer: ProducerIdAndEpoch {
-            id: producer.producer_id,
-            epoch: producer.producer_epoch,
-        },
-        partition: TopicPartition {
-            topic: topic.ok_or(ErrorCode::UnknownTopicOrPartition)?,
-            index: key.index,
-        },
-        asker,
-    };
-    ask_coordinator(&shard.coordinators.transactions, &shard.messenger, question).await?;
-    Ok(Some(verified))
 }
 
 /// As [`takes_part_here`], for a coordinator on any node.

@@ -165,7 +165,7 @@ impl Rig {
     /// duplicates.
     async fn append(&self, items: Vec<AppendItem>) -> Vec<AppendOutcome> {
         loop {
-            let appended = asks::append(&self.shard, items.clone())
+            let appended = asks::append(&self.shard.writers, &self.shard.messenger, items.clone())
                 .await
                 .committed()
                 .await;
@@ -370,7 +370,11 @@ fn waits_for_partitions_that_commit_nothing_end() {
             3,
             &[0, 1],
         );
-        let appending = asks::append(&shard, vec![rig.batch(key, PRODUCE_V2)]);
+        let appending = asks::append(
+            &shard.writers,
+            &shard.messenger,
+            vec![rig.batch(key, PRODUCE_V2)],
+        );
         let outcome = timeout(LONG, appending).await.unwrap().committed().await;
         let refusal = outcome[0].as_ref().unwrap_err();
         assert_eq!(refusal.code, ErrorCode::ConcurrentTransactions);

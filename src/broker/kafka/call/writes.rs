@@ -26,7 +26,8 @@ impl Call {
 impl Writes<'_> {
     /// Appends batches in their order.
     pub fn append(self, items: Vec<AppendItem>) -> impl Future<Output = PendingAppends> {
-        asks::append(&self.call.broker.shard, items)
+        let shard = &self.call.broker.shard;
+        asks::append(&shard.writers, &shard.messenger, items)
     }
 
     /// The sequence of an earlier batch of this producer that was refused and must come first.

@@ -8,17 +8,14 @@ use rustc_hash::FxHashMap;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_rules::partition::Verification;
-use streambus_rules::partition::refusals::TopicRef;
-use streambus_shards::sync::Place;
 use streambus_shards::{Buf, Instant, now};
 use streambus_storage::PartitionKey;
 use streambus_telemetry::traces::tracer;
 
 use super::owners::{AboutPartition, CORE_ENDED, CoreItems, PARTITIONS_PER_STEP, place_results};
-use super::{Ask, RemoteAnswer};
-use crate::CoreImage;
-use crate::RefusedBatches;
+use super::{Ask, Messenger, RemoteAnswer};
 use crate::append::{AppendState, Appender};
+use crate::parts::WriterParts;
 use crate::{CommitStages, Shard, append};
 
 /// Batches to append.
@@ -33,7 +30,9 @@ impl Ask for Append {
         let appender = &shard.writers.appender;
         let turn = appender.join_remote_line();
         turn.first().await;
-        let states = append_and_count(&shard, self.0, Some(turn)).await;
+        let states = append::append_here(&shard.writers, &self.0, Some(turn)).await;
+        // The batches hold their request's memory, which is not needed until the commit.
+        drop(self);
         Box::new(appender.committed_in_stages(states, traced_now()).await)
     }
 }
@@ -231,73 +230,37 @@ impl PendingAppends {
 
 /// Appends batches to their partitions on any core. When this returns, this core's batches are
 /// in the logs in order, and the others are on their way in order.
-pub async fn append(shard: &Rc<Shard>, items: Vec<AppendItem>) -> PendingAppends {
+pub async fn append(
+    writers: &WriterParts,
+    messenger: &Messenger,
+    items: Vec<AppendItem>,
+) -> PendingAppends {
     let mut appending = PendingAppends {
-        appender: Rc::clone(&shard.writers.appender),
+        appender: Rc::clone(&writers.appender),
         count: items.len(),
         appended: None,
         here: CoreItems::default(),
         remote: Vec::new(),
     };
-    let is_here = |item: &AppendItem| shard.messenger.owner(item.key) == shard.core();
+    let is_here = |item: &AppendItem| messenger.owner(item.key) == messenger.core();
     // A small request for this core alone is the usual case, and needs no grouping.
     let local = if items.len() < PARTITIONS_PER_STEP && items.iter().all(is_here) {
         let indexes = (0..items.len()).collect();
         CoreItems { indexes, items }
     } else {
-        let mut by_owner = shard.messenger.by_owner(items).await;
-        let local = by_owner.remove(&shard.core()).unwrap_or_default();
+        let mut by_owner = messenger.by_owner(items).await;
+        let local = by_owner.remove(&messenger.core()).unwrap_or_default();
         for (core, CoreItems { indexes, items }) in by_owner {
-            remember_if_moving(&shard.image, &shard.refused, &items);
-            let answer = shard.messenger.send(core, Append(items)).await;
+            writers.appender.remember_if_moving(&items);
+            let answer = messenger.send(core, Append(items)).await;
             appending.remote.push(RemoteAppends { indexes, answer });
         }
         local
     };
     if !local.items.is_empty() {
         appending.here.indexes = local.indexes;
-        appending.here.items = append_and_count(shard, local.items, None).await;
+        appending.here.items = append::append_here(writers, &local.items, None).await;
         appending.appended = traced_now();
     }
     appending
-}
-
-/// Remembers batches as refused if their partitions move between this node's cores:
-///
-/// 1. This core sends the batch with sequence 0 to the old core, which may refuse it.
-/// 2. The move ends, and this core sends the batch with sequence 5 to the new core.
-/// 3. The new core has never heard of sequence 0. Only this core has seen both batches, so it names
-///    0 in [`AppendItem::awaited`].
-///
-/// If the old core appends sequence 0, the partition knows the producer and ignores the entry.
-fn remember_if_moving(image: &CoreImage, refused: &RefusedBatches, items: &[AppendItem]) {
-    image.with(|image| {
-        for item in items {
-            if image.core_move(item.key, image.node()).is_some() {
-                let topic = TopicRef::Id(item.key.topic);
-                refused.remember(topic, item.key.index, &item.records);
-            }
-        }
-    });
-}
-
-/// Appends to this core's lanes, and updates the produce metrics. Refusals and duplicates do not
-/// count.
-async fn append_and_count(
-    shard: &Rc<Shard>,
-    items: Vec<AppendItem>,
-    turn: Option<Place>,
-) -> Vec<AppendState> {
-    let states = append::append_here(shard, &items, turn).await;
-    let metrics = &shard.metrics().produce;
-    for (item, state) in items.iter().zip(&states) {
-        if let AppendState::Committing { receipt, .. } = state
-            && receipt.record_count > 0
-        {
-            metrics.bytes.increment(item.records.len() as u64);
-            metrics.records.increment(u64::from(receipt.record_count));
-            metrics.batches.increment(1);
-        }
-    }
-    states
 }

@@ -149,7 +149,10 @@ impl RemoteAsk for AppendDeadLetters {
             connection: ConnectionKey::default(),
             writer: None,
         };
-        let outcomes = asks::append(&shard, vec![item]).await.committed().await;
+        let outcomes = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         let refusal = outcomes.into_iter().find_map(Result::err);
         DeadLetterRefusal(refusal.map(|it| format!("{} {}", it.code.name(), it.message)))
     }

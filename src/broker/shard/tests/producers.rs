@@ -22,7 +22,10 @@ async fn flush(shard: &Rc<Shard>, key: PartitionKey) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = asks::append(shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         assert!(outcome[0].is_ok(), "{outcome:?}");
     }
 }
@@ -48,7 +51,10 @@ async fn abort(shard: &Rc<Shard>, key: PartitionKey, producer_id: ProducerId) ->
         origin: AppendOrigin::Coordinator(leader_epoch),
         writer: None,
     };
-    let outcome = asks::append(shard, vec![item]).await.committed().await;
+    let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+        .await
+        .committed()
+        .await;
     write_abort(shard, key, producer_id).await;
     outcome[0].as_ref().unwrap().base_offset
 }

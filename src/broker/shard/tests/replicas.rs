@@ -29,7 +29,10 @@ async fn too_few_replicas(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         let refusal = outcome[0].as_ref().err();
         assert_eq!(refusal.map(|refusal| refusal.code), refused, "{acks:?}");
     }
@@ -59,7 +62,7 @@ async fn silent_followers(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let appended = asks::append(&shard, vec![item]).await;
+        let appended = asks::append(&shard.writers, &shard.messenger, vec![item]).await;
         lead(&shard, key, 3, in_sync);
         assert_eq!(
             appended.committed().await[0].as_ref().unwrap_err().code,
@@ -99,7 +102,10 @@ async fn refused_in_order(shard: Rc<Shard>) {
             origin: AppendOrigin::Client,
             writer: None,
         };
-        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         outcome[0].as_ref().err().map(|refusal| refusal.code)
     };
     assert_eq!(send(0).await, None);
@@ -228,7 +234,7 @@ fn a_batch_is_acknowledged_in_a_later_epoch_only_if_no_other_node_led_meanwhile(
                 origin: AppendOrigin::Client,
                 writer: None,
             };
-            let appended = asks::append(&shard, vec![item]).await;
+            let appended = asks::append(&shard.writers, &shard.messenger, vec![item]).await;
             let nodes = [leader_between, 1 - leader_between];
             move_to(&shard, topic, index, &nodes, LeaderEpoch(4));
             move_to(&shard, topic, index, &[0], LeaderEpoch(5));

@@ -21,7 +21,7 @@ use crate::asks::{
 };
 use crate::remote::Markers;
 use crate::tests::{create, move_to, on_a_core};
-use crate::{asks, remote};
+use crate::{Shard, asks, remote};
 
 const PRODUCER: ProducerId = ProducerId(7);
 
@@ -119,7 +119,10 @@ async fn next_transaction(shard: Rc<Shard>) {
     ];
     for ((epoch, origin), offset) in offsets.into_iter().zip([0, 2]) {
         let item = first_batch(key, epoch, origin);
-        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         let appended = outcome[0].as_ref().unwrap();
         assert_eq!(appended.base_offset, Offset(offset), "epoch {epoch}");
     }
@@ -144,7 +147,10 @@ fn a_node_that_is_cut_off_sends_a_transactional_producer_away() {
             streambus_shards::sleep(Duration::from_millis(100)).await;
         }
         let item = first_batch(PartitionKey { topic, index: 0 }, 0, AppendOrigin::Client);
-        let outcome = asks::append(&shard, vec![item]).await.committed().await;
+        let outcome = asks::append(&shard.writers, &shard.messenger, vec![item])
+            .await
+            .committed()
+            .await;
         let code = outcome[0].as_ref().unwrap_err().code;
         assert_eq!(code, ErrorCode::NotLeaderOrFollower);
     });
