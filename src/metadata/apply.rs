@@ -106,7 +106,8 @@ fn decide(
             count,
             manual,
         } => create_partitions(image, topic, *count, manual.as_deref(), file)?,
-        // A topic that was created on too few nodes waits for more replicas, until a user ends that.
+        // A topic that was created on too few nodes waits for more replicas, until a user ends
+        // that.
         Command::AlterTopicConfig { topic, alteration }
             if wanted_replicas::asks_to_stop_waiting(alteration) =>
         {

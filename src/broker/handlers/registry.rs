@@ -33,7 +33,7 @@ pub(crate) async fn append_at(
     let claimed = call.claim_for_registry(request.topic_id).await;
     let appended = match claimed.and_then(|()| item(call, request)) {
         Ok(item) => {
-            call.pay_batches(std::slice::from_ref(&item));
+            call.payments().pay_batches(std::slice::from_ref(&item));
             let outcomes = call.writes().append(vec![item]).await.committed().await;
             outcomes.into_iter().try_for_each(|one| one.map(drop))
         }

@@ -175,12 +175,13 @@ pub(crate) async fn pay_call(
         (Rate::BytesOut, request.bytes_out.unsigned_abs()),
     ];
     let wait_max = Duration::from_millis(request.wait_ms_max.unsigned_abs().into());
-    let wait = call.pay_call(costs, wait_max).await.unwrap_or_else(|wait| {
+    let paid = call.payments().pay_call(costs, wait_max).await;
+    let wait = paid.unwrap_or_else(|wait| {
         response.error_code = ErrorCode::ThrottlingQuotaExceeded.into();
         wait
     });
     response.wait_ms = i32::try_from(wait.as_millis()).unwrap_or(i32::MAX);
-    response.storage_refusal = call.storage_refusal().map(Into::into);
+    response.storage_refusal = call.payments().storage_refusal().map(Into::into);
     Ok(response)
 }
 

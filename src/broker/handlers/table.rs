@@ -37,13 +37,13 @@ use super::{
 /// Calls a handler, and applies what only then is known of its column [`Pays`].
 macro_rules! metered {
     (Reads $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
-        $call.earlier_fetches_paid().await;
+        $call.payments().earlier_fetches_paid().await;
         let response = $handler(&$call, &$request).await?;
-        $call.pay_fetch(keys::record_bytes(&response));
+        $call.payments().pay_fetch(keys::record_bytes(&response));
         response
     }};
     (Writes $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
-        if let Err(TenantFull(why)) = $call.admit_records() {
+        if let Err(TenantFull(why)) = $call.payments().admit_records() {
             let refusing = $call.refuse(&$request, ErrorCode::PolicyViolation, &*why);
             let refused = Box::pin(refusing).await?;
             return Ok($reply_to.with(&$call.throttled(refused))?);

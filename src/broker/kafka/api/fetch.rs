@@ -33,7 +33,7 @@ use streambus_telemetry::traces::Span;
 
 use super::leaders::Leaders;
 use crate::access::{Operation, ResourceName};
-use crate::call::Call;
+use crate::call::{Call, Fetches};
 use crate::close_reason::CloseReason;
 use crate::conn::Conn;
 use crate::fetch_reads::FetchReads;
@@ -73,11 +73,11 @@ struct FetchOptions {
 
 impl FetchOptions {
     /// The replica that serves this consumer.
-    fn replica(&self, call: &Call, key: PartitionKey) -> ReadFrom {
+    fn replica(&self, fetches: Fetches<'_>, key: PartitionKey) -> ReadFrom {
         if self.reads_any_replica {
             return ReadFrom::Here;
         }
-        call.closest_replica(key, &self.rack)
+        fetches.closest_replica(key, &self.rack)
     }
 
     /// The wait for more than a read has found.
@@ -151,18 +151,22 @@ pub async fn fetch(
     request: OwnedFetch,
     mut reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
-    call.earlier_fetches_paid().await;
+    let fetches = call.fetches();
+    call.payments().earlier_fetches_paid().await;
     let began = now();
     if let Some(trace) = &mut reply_to.trace {
         trace.begin_turn(began);
     }
     let OwnedFetch { options, session } = request;
     let owner = &call.conn.principal;
-    let planned = call.sessions().borrow_mut().plan_for(owner, session, began);
+    let planned = fetches
+        .sessions()
+        .borrow_mut()
+        .plan_for(owner, session, began);
     let mut scope = match planned {
         Ok(plan) => {
-            let index = call.metadata_index();
-            FetchScope::new(plan, &call.conn, call.sessions(), index, began)
+            let index = fetches.metadata_index();
+            FetchScope::new(plan, &call.conn, fetches.sessions(), index, began)
         }
         Err(code) => {
             let refused = FetchResponse {
@@ -188,7 +192,7 @@ pub async fn fetch(
     let waited = clock.waited;
     let bytes: usize = reads.outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
-    call.pay_fetch(bytes);
+    call.payments().pay_fetch(bytes);
     if let Some(trace) = &mut reply_to.trace {
         trace.excuse(waited);
         if let Some(span) = trace.kept(found) {
@@ -277,13 +281,14 @@ async fn read_enough(
     reads: &mut FetchReads,
     clock: &mut StageClock,
 ) {
+    let fetches = call.fetches();
     let began = clock.last;
     let figures = &call.metrics().fetch;
     loop {
         // Later requests of this connection hold room that other connections may wait for.
         let (crowded, crowded_wait_max) = call.in_flight().crowded();
         let rights_changed = call.rights_changed();
-        scope.refresh(call.sessions(), call.metadata_index());
+        scope.refresh(fetches.sessions(), fetches.metadata_index());
         let limit = read_once(call, &scope.plan.wanted, options, reads).await;
         figures.read_ns.record(nanos(clock.lap()));
         if limit.is_exhausted && room::is_lacking(&reads.outcomes) {
@@ -306,7 +311,7 @@ async fn read_enough(
         let left = (began + max_wait.min(crowded_wait_max)).since(clock.last);
         let Some(missing) = missing.filter(|_| !left.is_zero()) else {
             if scope.is_narrow() && reads.outcomes.iter().all(|it| it.records.is_empty()) {
-                scope.widen(call.sessions());
+                scope.widen(fetches.sessions());
                 continue;
             }
             return;
@@ -314,17 +319,17 @@ async fn read_enough(
         let wanted = &scope.plan.wanted;
         for ((key, wanted), outcome) in reads.keys.iter().zip(wanted).zip(&reads.outcomes) {
             if let Ok(key) = *key {
-                let replica = options.replica(call, key);
+                let replica = options.replica(fetches, key);
                 let wait = options.more_records(key, replica, wanted, outcome);
                 reads.waits.push(wait);
             }
         }
         // A waiting fetch holds no records.
         reads.clear_reads();
-        let _parked = Tally::new(call.parked(), wanted.len());
+        let _parked = Tally::new(fetches.parked(), wanted.len());
         {
             // Each future that takes one of these by value would have room for it twice.
-            let mut more = pin!(call.await_records(&reads.waits, missing));
+            let mut more = pin!(fetches.await_records(&reads.waits, missing));
             let mut woken = pin!(scope.woken());
             let mut crowded = pin!(crowded);
             let mut rights_changed = pin!(rights_changed);
@@ -347,7 +352,7 @@ async fn read_enough(
         figures.wait_ns.record(nanos(wait));
         clock.waited += wait;
         if call.is_draining() {
-            scope.widen(call.sessions());
+            scope.widen(fetches.sessions());
             let code = ErrorCode::NotLeaderOrFollower;
             let count = scope.plan.wanted.len();
             reads.keys.resize(count, Err(code));
@@ -366,6 +371,7 @@ fn plan_wait(
     outcomes: &[ReadOutcome],
     bytes_max: usize,
 ) -> (Duration, Option<usize>) {
+    let fetches = call.fetches();
     let wanted = &scope.plan.wanted;
     // After a failed download, a client would ask again at once.
     let failed = outcomes
@@ -376,11 +382,11 @@ fn plan_wait(
     if needs_download(outcomes) {
         // An empty response would look like the end of the log, so a fetch waits for a download
         // even if it waits for nothing else.
-        max_wait = max_wait.max(call.download_wait());
+        max_wait = max_wait.max(fetches.download_wait());
         bytes_min = 1;
     }
     let parked_max = call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
-    let full = call.parked().get() + wanted.len() > parked_max;
+    let full = fetches.parked().get() + wanted.len() > parked_max;
     let is_empty = wanted.is_empty() && !scope.is_narrow();
     if failed || is_empty || full || call.is_draining() {
         return (max_wait, None);
@@ -413,7 +419,7 @@ async fn read_once(
         outcomes,
         ..
     } = reads;
-    let quota_bytes_max = call.fetch_bytes_max();
+    let quota_bytes_max = call.payments().fetch_bytes_max();
     let limit = room::limit_reads(call.responses(), quota_bytes_max, options.bytes_max, items);
     // Reserve the room before reading, so that concurrent reads do not count on the same room.
     // The first batch may exceed the limit, and its size is unknown until it is read.
@@ -424,7 +430,7 @@ async fn read_once(
     };
     let reserved = limit.bytes_max.max(first_bytes_max);
     let _held = Tally::new(call.fetch_bytes(), pinned_bytes_max(reserved));
-    call.read(items, limit.bytes_max, outcomes).await;
+    call.fetches().read(items, limit.bytes_max, outcomes).await;
     if outcomes.len() < keys.len() {
         let mut read = std::mem::replace(outcomes, Vec::with_capacity(keys.len())).into_iter();
         let mut steps = Steps::default();
@@ -524,7 +530,7 @@ async fn resolve_reads(
                 bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
                 whole_first: true,
                 isolation: options.isolation,
-                replica: options.replica(call, key),
+                replica: options.replica(call.fetches(), key),
                 reader: options.reader,
                 current_leader_epoch: wanted.current_leader_epoch,
             });
@@ -636,7 +642,7 @@ async fn encode_response(
             log_start: outcome.log_start,
             failed: ends_the_wait(outcome),
         };
-        let mut sessions = call.sessions().borrow_mut();
+        let mut sessions = call.fetches().sessions().borrow_mut();
         let changed = sessions.changed(plan, wanted, last_sent, bytes > 0);
         drop(sessions);
         if !changed {

@@ -26,8 +26,8 @@ use super::attributes;
 use super::leaders::Leaders;
 use crate::access::Operation;
 use crate::answer::Answer;
-use crate::call::Call;
 use crate::call::topics::{self as resolve, TopicName};
+use crate::call::{Call, Payments};
 use crate::close_reason::CloseReason;
 use crate::host::Host;
 use crate::in_flight::{Charge, ChargedWork};
@@ -73,11 +73,11 @@ pub async fn produce(
     charge: &mut Charge,
 ) -> Result<Answer, CloseReason> {
     let acks = request.acks;
-    if let Err(message) = admit(call, request).await {
+    if let Err(message) = admit(call.payments(), request).await {
         return Box::pin(refuse_over_quota(call, request, reply_to, &message)).await;
     }
     let (topics, items) = resolve_batches(call, frame, request).await?;
-    call.pay_batches(&items);
+    call.payments().pay_batches(&items);
     if let Some(trace) = &mut reply_to.trace
         && let Some(span) = trace.sample_batches(items.iter().map(|item| &item.records[..]))
     {
@@ -144,9 +144,9 @@ pub async fn produce(
 }
 
 /// Checks the quotas of the client's tenant. An error says which quota is reached.
-async fn admit(call: &Call, request: &ProduceRequest<'_>) -> Result<(), String> {
-    if call.admit_records().map_err(|full| full.0)? {
-        Box::pin(call.admit_producer(request)).await?;
+async fn admit(payments: Payments<'_>, request: &ProduceRequest<'_>) -> Result<(), String> {
+    if payments.admit_records().map_err(|full| full.0)? {
+        Box::pin(payments.admit_producer(request)).await?;
     }
     Ok(())
 }

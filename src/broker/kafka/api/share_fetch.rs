@@ -121,7 +121,7 @@ async fn handle(call: &Call, request: &mut ShareRequest, waited: &mut Duration) 
         it.is_named || it.outcome.error != ErrorCode::None || !it.outcome.acquired.is_empty()
     });
     entries.sort_by_key(|entry| entry.key);
-    Ok((entries, call.share_sessions().lock_ms(&session)))
+    Ok((entries, call.shares().sessions().lock_ms(&session)))
 }
 
 /// Tries until there are records, or the wait is over. Returns how long it has waited.
@@ -150,7 +150,7 @@ async fn acquire(
         if let Some(Holdback::Member(wait)) = holdback {
             waited += wait;
         }
-        let is_full = call.parked().get() + entries.len()
+        let is_full = call.fetches().parked().get() + entries.len()
             > call.config().limits.parked_fetches_max * PARKED_PARTITIONS_EACH;
         let is_over = now() >= deadline
             || is_full
@@ -202,10 +202,11 @@ async fn enter_session(call: &Call, request: &ShareRequest) -> Result<Rc<ShareSe
     allowed.map_err(|code| call.denial(code))?;
     request.check()?;
     let entered = call
-        .share_session(&request.group, &request.member, request.epoch)
+        .shares()
+        .enter_session(&request.group, &request.member, request.epoch)
         .and_then(|session| {
             if request.is_fetch && !session.is_closed() {
-                call.share_sessions().update(
+                call.shares().sessions().update(
                     &session,
                     request.named.keys().copied(),
                     &request.forgotten,
@@ -293,10 +294,13 @@ async fn exchange(
     let mut terms = session.terms();
     terms.allowance.records = demand.records_max;
     terms.allowance.is_strict = demand.is_strict;
-    terms.pause = call.pause_left();
+    terms.pause = call.payments().pause_left();
     terms.bytes_max = demand
         .bytes_max
-        .min(response_bytes_max(call.responses(), call.fetch_bytes_max()))
+        .min(response_bytes_max(
+            call.responses(),
+            call.payments().fetch_bytes_max(),
+        ))
         .min(RESPONSE_BYTES_MAX);
     // The entry of each item, and whether the item has acknowledgements.
     let mut sent = Vec::new();
@@ -304,7 +308,7 @@ async fn exchange(
     let mut steps = Steps::default();
     for entry in entries {
         steps.next().await;
-        let resolved = call.resolve_share(entry.key);
+        let resolved = call.shares().resolve(entry.key);
         entry.item.key = resolved.unwrap_or(NOWHERE);
         let next = ShareItem::plain(entry.item.key, entry.item.is_wanted);
         let mut item = std::mem::replace(&mut entry.item, next);
@@ -331,7 +335,7 @@ async fn exchange(
     );
     for ((entry, acknowledges), outcome) in sent
         .into_iter()
-        .zip(call.exchange_shares(&terms, items).await)
+        .zip(call.shares().exchange(&terms, items).await)
     {
         if acknowledges {
             entry.outcome = outcome;
@@ -359,7 +363,7 @@ async fn await_records(
     let sound = entries
         .iter()
         .filter(|entry| entry.item.is_wanted && entry.outcome.error == ErrorCode::None);
-    let records = call.await_shares(
+    let records = call.shares().await_records(
         session,
         sound.map(|entry| entry.item.key).collect(),
         demand.bytes_min,
@@ -367,7 +371,10 @@ async fn await_records(
     let backlog = async {
         if demand.takes_turns
             && demand.brokers > 1
-            && call.await_backlog_elsewhere(session, *deadline).await
+            && call
+                .shares()
+                .await_backlog_elsewhere(session, *deadline)
+                .await
         {
             if demand.brokers > SHORT_ROUND && !demand.is_strict {
                 session.passes.set(rng_u64() % PASSES);
@@ -377,7 +384,7 @@ async fn await_records(
         }
         pending::<()>().await;
     };
-    let _parked = Tally::new(call.parked(), entries.len());
+    let _parked = Tally::new(call.fetches().parked(), entries.len());
     // The caller tries again either way.
     let _ = timeout(left, either(records, backlog)).await;
 }

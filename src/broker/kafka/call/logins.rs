@@ -138,14 +138,16 @@ impl Call {
             return Some(SaslReply::AuditFull);
         }
         Some(match outcome {
-            Ok((success, user)) => match self.check_connection_quota(session, &user).await {
-                Ok(()) => self.welcome(session, mechanism, (success, user)),
-                Err(reason) => {
-                    self.metrics().security.logins.count(false);
-                    self.log_login(mechanism.name(), Some(&success.user), Some(&reason));
-                    SaslReply::OverQuota(reason)
+            Ok((success, user)) => {
+                match self.payments().check_connection_quota(session, &user).await {
+                    Ok(()) => self.welcome(session, mechanism, (success, user)),
+                    Err(reason) => {
+                        self.metrics().security.logins.count(false);
+                        self.log_login(mechanism.name(), Some(&success.user), Some(&reason));
+                        SaslReply::OverQuota(reason)
+                    }
                 }
-            },
+            }
             Err(failure) => {
                 self.refuse_login(session, mechanism.name(), &failure, began)
                     .await;

@@ -12,9 +12,10 @@
 //! |---|---|---|
 //! | a topic, or a list of topics | `topics.rs` | |
 //! | to append to a partition of such a topic | `writes.rs` | [`Writes`] |
-//! | the records or offsets of such a partition | `partitions.rs` | |
+//! | to fetch from such a partition | `fetches.rs` | `Fetches` |
+//! | its offsets, keys and producers | `partitions.rs` | |
 //! | a group | `groups.rs`, and `group_topics.rs` for the topics that it names | |
-//! | the session of a share group's member, and its records | `shares.rs` | |
+//! | the session of a share group's member, and its records | `shares.rs` | `Shares` |
 //! | a transactional id | `transactions.rs` | [`Transactions`] |
 //! | the coordinator of either | `coordinators.rs` | |
 //! | the name that a tenant knows | `names.rs` | |
@@ -25,7 +26,7 @@
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services | |
 //! | a delegation token | `delegation.rs` | [`Tokens`] |
 //! | to log a change that is no command | `audit.rs`, and `group_changes.rs` for groups | |
-//! | to pay for a request, or the quotas | `quotas.rs` | |
+//! | to pay for a request, or the quotas | `quotas.rs` | [`Payments`] |
 //! | a link, or the state of a mirrored topic | `mirrors.rs` | [`Mirrors`] |
 //! | a cut that no transaction crosses | `cuts.rs` | [`Cuts`] |
 //! | the metrics of clients | `client_metrics.rs` | [`ClientMetrics`] |
@@ -43,6 +44,7 @@ pub mod coordinators;
 mod credentials;
 mod cuts;
 mod delegation;
+mod fetches;
 mod group_changes;
 mod group_topics;
 mod groups;
@@ -80,9 +82,10 @@ pub use client_metrics::ClientMetrics;
 pub use cluster::ClusterFacts;
 pub use cuts::Cuts;
 pub use delegation::Tokens;
+pub(crate) use fetches::Fetches;
 pub use logins::SaslReply;
 pub use mirrors::Mirrors;
-pub use quotas::TenantFull;
+pub use quotas::{Payments, TenantFull};
 pub use tenants::Tenants;
 pub use transactions::Transactions;
 pub use writes::Writes;

@@ -24,6 +24,8 @@ use streambus_shards::{now, timeout};
 use streambus_telemetry::QuotaFigure;
 
 use super::Call;
+use crate::broker::Broker;
+use crate::conn::Conn;
 use crate::host::Host;
 use crate::quotas::MILLI_PARTITIONS;
 use crate::session::SaslSession;
@@ -135,13 +137,53 @@ impl<H: Host> Call<H> {
 }
 
 impl Call {
+    /// What a tenant uses, and of each quota. The API's gate has checked the right.
+    ///
+    /// # Errors
+    /// If there is no such tenant, or its home does not answer.
+    pub async fn tenant_use(&self, id: &str) -> Result<(ClusterUse, Vec<QuotaFigure>), Refusal> {
+        let shard = &self.broker.shard;
+        if shard.image(|image| image.tenant(id).is_none()) {
+            // Another node may just have created it.
+            let _ = self.catch_up().await;
+            shard.image(|image| image.tenant(id).map(drop).ok_or_else(|| unknown_tenant(id)))?;
+        }
+        let used = quotas::cluster_use(&shard.messenger, &shard.quotas, id)
+            .await
+            .ok_or_else(|| {
+                let message = "the node that counts for this tenant did not answer; try again";
+                Refusal::new(ErrorCode::RequestTimedOut, message)
+            })?;
+        let figures = shard.image(|image| figures_of(image, id, &used));
+        Ok((used, figures.ok_or_else(|| unknown_tenant(id))?))
+    }
+}
+
+/// Admits the requests of one connection by its quotas, and pays for them.
+#[derive(Clone, Copy)]
+pub struct Payments<'c> {
+    broker: &'c Broker,
+    conn: &'c Conn,
+}
+
+impl Call {
+    /// The quotas of the connection.
+    pub fn payments(&self) -> Payments<'_> {
+        Payments {
+            broker: &self.broker,
+            conn: &self.conn,
+        }
+    }
+}
+
+impl Payments<'_> {
     /// Ends a session at its first login, if its tenant may have no further connection.
     /// Only the answer to a login can say that. The connection is counted once it is served.
     ///
     /// # Errors
     /// The message for the client.
     pub(super) async fn check_connection_quota(
-        &self,
+        self,
         session: &SaslSession,
         user: &Principal,
     ) -> Result<(), String> {
@@ -163,13 +205,13 @@ impl Call {
     /// # Errors
     /// That time, if it is above `wait_max`. Nothing is paid then.
     pub async fn pay_call(
-        &self,
+        self,
         costs: [(Rate, u64); 3],
         wait_max: Duration,
     ) -> Result<Duration, Duration> {
         let costs = costs.into_iter().filter(|(_, amount)| *amount > 0);
         let rates: Vec<Rate> = costs.clone().map(|(rate, _)| rate).collect();
-        let debt = self.broker.debt_of(&self.conn, &rates).await;
+        let debt = self.broker.debt_of(self.conn, &rates).await;
         if debt > wait_max {
             return Err(debt);
         }
@@ -186,7 +228,7 @@ impl Call {
     }
 
     /// Why the tenant may store no more. It does not count as a refusal.
-    pub fn storage_refusal(&self) -> Option<String> {
+    pub fn storage_refusal(self) -> Option<String> {
         let (account, quotas) = self.conn.quotas.with(|it| it.tenant.clone())??;
         let limit = quotas.limit(Quota::StoredBytes)?;
         let used = account.used(Count::StoredBytes);
@@ -195,11 +237,11 @@ impl Call {
         (used >= limit).then(|| Quota::StoredBytes.refusal(id, limit, used, remedy))
     }
 
-    /// Admits a request that stores records. Returns whether [`Call::admit_producer`] is due.
+    /// Admits a request that stores records. Returns whether [`Payments::admit_producer`] is due.
     ///
     /// # Errors
     /// Why the tenant may store no more.
-    pub fn admit_records(&self) -> Result<bool, TenantFull> {
+    pub fn admit_records(self) -> Result<bool, TenantFull> {
         let paid = self.conn.quotas.with(|metering| {
             let Some((account, quotas)) = &metering.tenant else {
                 return Ok(false);
@@ -219,7 +261,7 @@ impl Call {
     ///
     /// # Errors
     /// Why the tenant may not have another.
-    pub(crate) async fn admit_producer(&self, request: &ProduceRequest<'_>) -> Result<(), String> {
+    pub(crate) async fn admit_producer(self, request: &ProduceRequest<'_>) -> Result<(), String> {
         let quotas = &self.conn.quotas;
         let known = quotas.with(|it| Some((it.tenant.clone()?, it.refused.clone())));
         let Some(((account, limits), refused)) = known.flatten() else {
@@ -253,7 +295,7 @@ impl Call {
     }
 
     /// Pays for the records of batches, and counts them as stored until the next census.
-    pub fn pay_batches(&self, items: &[AppendItem]) {
+    pub fn pay_batches(self, items: &[AppendItem]) {
         self.conn.quotas.with(|metering| {
             let mut records = 0;
             let mut bytes = 0;
@@ -271,22 +313,22 @@ impl Call {
     }
 
     /// The most bytes that a fetch may get.
-    pub(crate) fn fetch_bytes_max(&self) -> usize {
+    pub(crate) fn fetch_bytes_max(self) -> usize {
         let limit = self.conn.quotas.with(|it| it.limit(Rate::BytesOut));
         let bytes = limit.flatten().map(|it| it.div_ceil(FETCHES_A_SECOND));
         bytes.map_or(usize::MAX, |it| usize::try_from(it).unwrap_or(usize::MAX))
     }
 
     /// Waits for the pause that earlier fetches have caused. A client may send many at once.
-    pub async fn earlier_fetches_paid(&self) {
+    pub async fn earlier_fetches_paid(self) {
         let until = self.conn.quotas.with(|it| it.fetches_paused_until.take());
         if let Some(until) = until.flatten().filter(|until| *until > now()) {
-            Box::pin(self.broker.sit_out(&self.conn, until)).await;
+            Box::pin(self.broker.sit_out(self.conn, until)).await;
         }
     }
 
     /// Pays for the records of a fetch.
-    pub fn pay_fetch(&self, bytes: usize) {
+    pub fn pay_fetch(self, bytes: usize) {
         if bytes > 0 {
             self.conn.quotas.with(|metering| {
                 let until = metering.spend(Rate::BytesOut, bytes as u64);
@@ -296,7 +338,7 @@ impl Call {
     }
 
     /// When a share session should look again, if the byte quota has no room for its records.
-    pub(crate) fn share_quota_pause(&self, session: &ShareSession) -> Option<Duration> {
+    pub(crate) fn share_quota_pause(self, session: &ShareSession) -> Option<Duration> {
         let debt = self
             .conn
             .quotas
@@ -311,7 +353,7 @@ impl Call {
 
     /// Pays for records that are lent. The connection does not pause, because it must carry their
     /// acknowledgements before the locks end.
-    pub(crate) async fn pay_shares(&self, session: &ShareSession, bytes: usize) {
+    pub(crate) async fn pay_shares(self, session: &ShareSession, bytes: usize) {
         let held_back = session.held_back_since.take();
         let debt = self.conn.quotas.with(|metering| {
             if let Some((since, (account, _))) = held_back.zip(metering.tenant.as_ref()) {
@@ -326,7 +368,7 @@ impl Call {
 
     /// Learns the debts of other cores. A core that spends nothing hears nothing of them, so each
     /// would lend a whole batch.
-    pub(crate) async fn learn_share_quota(&self, session: &ShareSession) {
+    pub(crate) async fn learn_share_quota(self, session: &ShareSession) {
         if session
             .quota_learnt
             .replace(Some(now()))
@@ -337,7 +379,7 @@ impl Call {
     }
 
     /// Exchanges with the homes of the connection's byte quotas now.
-    async fn report_bytes_out(&self) {
+    async fn report_bytes_out(self) {
         let payers = self
             .conn
             .quotas
@@ -357,30 +399,9 @@ impl Call {
     }
 
     /// How long the connection still pauses.
-    pub(crate) fn pause_left(&self) -> Duration {
+    pub(crate) fn pause_left(self) -> Duration {
         let until = self.conn.quotas.paused_until();
         until.map_or(Duration::ZERO, |until| until.since(now()))
-    }
-
-    /// What a tenant uses, and of each quota. The API's gate has checked the right.
-    ///
-    /// # Errors
-    /// If there is no such tenant, or its home does not answer.
-    pub async fn tenant_use(&self, id: &str) -> Result<(ClusterUse, Vec<QuotaFigure>), Refusal> {
-        let shard = &self.broker.shard;
-        if shard.image(|image| image.tenant(id).is_none()) {
-            // Another node may just have created it.
-            let _ = self.catch_up().await;
-            shard.image(|image| image.tenant(id).map(drop).ok_or_else(|| unknown_tenant(id)))?;
-        }
-        let used = quotas::cluster_use(&shard.messenger, &shard.quotas, id)
-            .await
-            .ok_or_else(|| {
-                let message = "the node that counts for this tenant did not answer; try again";
-                Refusal::new(ErrorCode::RequestTimedOut, message)
-            })?;
-        let figures = shard.image(|image| figures_of(image, id, &used));
-        Ok((used, figures.ok_or_else(|| unknown_tenant(id))?))
     }
 }
 

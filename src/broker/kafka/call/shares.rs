@@ -30,95 +30,6 @@ use crate::share_sessions::{NamedPartition, ShareSession, ShareSessions};
 const DENIED: ErrorCode = ErrorCode::TopicAuthorizationFailed;
 
 impl Call {
-    /// Opens, continues or closes the session of a member.
-    ///
-    /// # Errors
-    /// The code for the client.
-    pub(crate) fn share_session(
-        &self,
-        group: &str,
-        member: &str,
-        epoch: i32,
-    ) -> Result<Rc<ShareSession>, ErrorCode> {
-        self.authorize(Read, Group(group))?;
-        let stored = self.stored_id(group).ok_or(Group(group).denied())?;
-        self.share_sessions().enter(
-            (stored.into(), member.into()),
-            epoch,
-            &self.conn.principal,
-            self.conn.key(),
-        )
-    }
-
-    /// The sessions. They hold ids of topics, which each request resolves again.
-    pub(crate) fn share_sessions(&self) -> &ShareSessions {
-        &self.broker.share_sessions
-    }
-
-    /// Checks that the connection may get and acknowledge records of a partition here.
-    ///
-    /// # Errors
-    /// The code for the partition.
-    pub(crate) fn resolve_share(&self, named: NamedPartition) -> Result<PartitionKey, ErrorCode> {
-        let key = partition(&*self.resolve(Read, named.topic)?, named.index)?;
-        // A client drops its acknowledgements for a broker that it knows is not the leader.
-        let shown = self
-            .conn
-            .view
-            .shown_core()
-            .filter(|_| self.conn.service_number.is_none());
-        if shown.is_some_and(|core| core != self.broker.shard.messenger.owner(key).0) {
-            return Err(ErrorCode::NotLeaderOrFollower);
-        }
-        Ok(key)
-    }
-
-    /// Applies acknowledgements and acquires records. The results are in the order of the items.
-    pub(crate) async fn exchange_shares(
-        &self,
-        terms: &ShareTerms,
-        items: Vec<ShareItem>,
-    ) -> Vec<ShareOutcome> {
-        asks::exchange_shares(&self.broker.shard.messenger, terms, items).await
-    }
-
-    /// Waits until a member may get about `bytes_min` bytes.
-    pub(crate) async fn await_shares(
-        &self,
-        session: &ShareSession,
-        keys: Vec<PartitionKey>,
-        bytes_min: usize,
-    ) {
-        asks::await_shares(
-            &self.broker.shard.messenger,
-            &session.key.0,
-            keys,
-            bytes_min,
-        )
-        .await;
-    }
-
-    /// Waits until another broker has records for a member. `false` if that is not known to happen
-    /// before the deadline.
-    pub(crate) async fn await_backlog_elsewhere(
-        &self,
-        session: &ShareSession,
-        deadline: Instant,
-    ) -> bool {
-        let shard = &self.broker.shard;
-        let idle = SessionEvent::Idle {
-            node: shard.image(NodeView::node).0,
-            core: self.conn.view.shown_core(),
-        };
-        let mut advice = SessionAdvice::NotYet;
-        while advice == SessionAdvice::NotYet && now() < deadline {
-            let about =
-                AboutMember::new(&session.key.0, &session.key.1, idle, deadline.since(now()));
-            advice = about.ask(shard).await;
-        }
-        advice == SessionAdvice::Elsewhere
-    }
-
     /// Whether a group that the connection may describe reads each partition from its start.
     pub fn shares_from_the_start(&self, group: &str) -> bool {
         let stored = self.stored_id(group).filter(|_| self.may_see(Group(group)));
@@ -275,5 +186,110 @@ fn denied_deletion(
         topic_name: topic.topic_name.into_owned().into(),
         error_code: DENIED.into(),
         ..DeleteShareGroupOffsetsResponseTopic::default()
+    }
+}
+
+/// The sessions and the records of share groups, for one connection.
+#[derive(Clone, Copy)]
+pub(crate) struct Shares<'c> {
+    call: &'c Call,
+}
+
+impl Call {
+    /// What a member of a share group fetches and acknowledges.
+    pub(crate) fn shares(&self) -> Shares<'_> {
+        Shares { call: self }
+    }
+}
+
+impl<'c> Shares<'c> {
+    /// Opens, continues or closes the session of a member.
+    ///
+    /// # Errors
+    /// The code for the client.
+    pub(crate) fn enter_session(
+        self,
+        group: &str,
+        member: &str,
+        epoch: i32,
+    ) -> Result<Rc<ShareSession>, ErrorCode> {
+        self.call.authorize(Read, Group(group))?;
+        let stored = self.call.stored_id(group).ok_or(Group(group).denied())?;
+        self.sessions().enter(
+            (stored.into(), member.into()),
+            epoch,
+            &self.call.conn.principal,
+            self.call.conn.key(),
+        )
+    }
+
+    /// The sessions. They hold ids of topics, which each request resolves again.
+    pub(crate) fn sessions(self) -> &'c ShareSessions {
+        &self.call.broker.share_sessions
+    }
+
+    /// Checks that the connection may get and acknowledge records of a partition here.
+    ///
+    /// # Errors
+    /// The code for the partition.
+    pub(crate) fn resolve(self, named: NamedPartition) -> Result<PartitionKey, ErrorCode> {
+        let key = partition(&*self.call.resolve(Read, named.topic)?, named.index)?;
+        // A client drops its acknowledgements for a broker that it knows is not the leader.
+        let shown = self
+            .call
+            .conn
+            .view
+            .shown_core()
+            .filter(|_| self.call.conn.service_number.is_none());
+        if shown.is_some_and(|core| core != self.call.broker.shard.messenger.owner(key).0) {
+            return Err(ErrorCode::NotLeaderOrFollower);
+        }
+        Ok(key)
+    }
+
+    /// Applies acknowledgements and acquires records. The results are in the order of the items.
+    pub(crate) async fn exchange(
+        self,
+        terms: &ShareTerms,
+        items: Vec<ShareItem>,
+    ) -> Vec<ShareOutcome> {
+        asks::exchange_shares(&self.call.broker.shard.messenger, terms, items).await
+    }
+
+    /// Waits until a member may get about `bytes_min` bytes.
+    pub(crate) async fn await_records(
+        self,
+        session: &ShareSession,
+        keys: Vec<PartitionKey>,
+        bytes_min: usize,
+    ) {
+        asks::await_shares(
+            &self.call.broker.shard.messenger,
+            &session.key.0,
+            keys,
+            bytes_min,
+        )
+        .await;
+    }
+
+    /// Waits until another broker has records for a member. `false` if that is not known to happen
+    /// before the deadline.
+    pub(crate) async fn await_backlog_elsewhere(
+        self,
+        session: &ShareSession,
+        deadline: Instant,
+    ) -> bool {
+        let shard = &self.call.broker.shard;
+        let idle = SessionEvent::Idle {
+            node: shard.image(NodeView::node).0,
+            core: self.call.conn.view.shown_core(),
+        };
+        let mut advice = SessionAdvice::NotYet;
+        while advice == SessionAdvice::NotYet && now() < deadline {
+            let about =
+                AboutMember::new(&session.key.0, &session.key.1, idle, deadline.since(now()));
+            advice = about.ask(shard).await;
+        }
+        advice == SessionAdvice::Elsewhere
     }
 }

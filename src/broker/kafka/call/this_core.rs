@@ -1,18 +1,17 @@
 //! The settings, counts and metrics of the core that serves a request.
 
-use std::cell::{Cell, RefCell};
+use std::cell::Cell;
 use std::rc::Rc;
 use std::sync::Arc;
 
 use streambus_broker_control::QuorumState;
-use streambus_metadata::{MetadataIndex, NodeId};
+use streambus_metadata::NodeId;
 use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
 use streambus_telemetry::{CoreMetrics, Health, Registry};
 
 use super::Call;
-use crate::fetch_sessions::FetchSessions;
 use crate::host::Host;
 use crate::in_flight::InFlight;
 use crate::response_memory::ResponseMemory;
@@ -89,26 +88,6 @@ impl Call {
     /// The room that they leave.
     pub(crate) fn responses(&self) -> &ResponseMemory {
         &self.broker.responses
-    }
-
-    /// The number of partitions that waiting fetches of this core watch.
-    pub(crate) fn parked(&self) -> &Cell<usize> {
-        &self.broker.parked
-    }
-
-    /// The number of quiet partitions that are watched for the consumers of this core.
-    pub(crate) fn watched_partitions(&self) -> usize {
-        self.broker.watched.get()
-    }
-
-    /// Changes with each change of the metadata.
-    pub(crate) fn metadata_index(&self) -> MetadataIndex {
-        self.broker.shard.image(|image| image.index())
-    }
-
-    /// The fetch sessions. They hold names, which a fetch resolves.
-    pub(crate) fn sessions(&self) -> &RefCell<FetchSessions> {
-        &self.broker.sessions
     }
 
     /// Whether the node stops.

@@ -134,6 +134,7 @@ impl FetchScope {
         options: &FetchOptions,
         FetchReads { keys, outcomes, .. }: &FetchReads,
     ) {
+        let fetches = call.fetches();
         // A client that never waits would end the watches with each empty response.
         let waits = !options.max_wait.is_zero() && options.bytes_min > 0;
         if !self.may_skip || !waits || (!self.is_narrow() && outcomes.len() < 2) {
@@ -149,23 +150,26 @@ impl FetchScope {
                 && ends == [one.fetch_offset; 2];
             match (key, is_quiet.then(|| self.is_watched_at(one))) {
                 (_, Some(Some(true))) => {}
-                (Ok(key), Some(None)) if call.watched_partitions() < most => {
-                    let wait = next_record(*key, options.replica(call, *key), outcome);
-                    let no_quiet = || call.no_quiet_partitions(self.index);
-                    call.watch(self.quiet.get_or_insert_with(no_quiet), one, wait);
+                (Ok(key), Some(None)) if fetches.watched_partitions() < most => {
+                    let wait = next_record(*key, options.replica(fetches, *key), outcome);
+                    let no_quiet = || fetches.no_quiet_partitions(self.index);
+                    fetches.watch(self.quiet.get_or_insert_with(no_quiet), one, wait);
                 }
                 _ => continue,
             }
-            call.sessions().borrow_mut().skip(&self.plan, one);
+            fetches.sessions().borrow_mut().skip(&self.plan, one);
         }
         let quiet = self.quiet.take();
         if let Some(quiet) = &quiet {
-            call.watch_elsewhere(quiet).await;
+            fetches.watch_elsewhere(quiet).await;
         }
         if self.plan.session_id == 0 {
             call.conn.quiet.replace(quiet);
         } else {
-            call.sessions().borrow_mut().swap_quiet(&self.plan, quiet);
+            fetches
+                .sessions()
+                .borrow_mut()
+                .swap_quiet(&self.plan, quiet);
         }
     }
 }

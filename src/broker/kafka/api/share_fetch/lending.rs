@@ -30,7 +30,8 @@ pub(super) async fn attempt(
     request: &ShareRequest,
     deadline: Instant,
 ) -> Option<Holdback> {
-    let lock = Duration::from_millis(call.share_sessions().lock_ms(session).unsigned_abs().into());
+    let lock_ms = call.shares().sessions().lock_ms(session);
+    let lock = Duration::from_millis(lock_ms.unsigned_abs().into());
     let demand = match allowed_demand(call, session, entries, request, deadline, lock).await {
         Ok(demand) => demand,
         Err(holdback) => {
@@ -50,7 +51,8 @@ pub(super) async fn attempt(
     session
         .loans
         .lent(records, first.map_or(NOWHERE, |entry| entry.item.key), lock);
-    call.pay_shares(session, lent.map(|entry| entry.outcome.bytes()).sum())
+    call.payments()
+        .pay_shares(session, lent.map(|entry| entry.outcome.bytes()).sum())
         .await;
     None
 }
@@ -68,7 +70,7 @@ async fn allowed_demand(
     lock: Duration,
 ) -> Result<ShareDemand, Option<Holdback>> {
     let mut demand = request.demand;
-    let has_quota = call.fetch_bytes_max() < usize::MAX;
+    let has_quota = call.payments().fetch_bytes_max() < usize::MAX;
     let poll = demand.records_max;
     let brokers = demand.brokers;
     let must_claim = !demand.takes_turns && session.loans.must_claim(poll, brokers, lock);
@@ -89,7 +91,8 @@ async fn allowed_demand(
         return Err(Some(Holdback::Memory));
     }
     let check_quota = || {
-        call.share_quota_pause(session)
+        call.payments()
+            .share_quota_pause(session)
             .map_or(Ok(()), |pause| Err(Some(Holdback::Quota(pause))))
     };
     check_quota()?;
@@ -105,7 +108,7 @@ async fn allowed_demand(
         demand.records_max = granted.unwrap_or((poll / brokers).max(1));
     }
     if has_quota && demand.records_max > 0 {
-        call.learn_share_quota(session).await;
+        call.payments().learn_share_quota(session).await;
         check_quota()?;
     }
     if demand.records_max == 0 || !may_still_acquire(call, session, request) {
