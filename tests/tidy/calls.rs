@@ -170,10 +170,14 @@ fn nothing_is_left_half_done() {
         ["FIX", "ME"],
     ]
     .map(|halves| halves.concat());
+    // `.ci/run --full` runs the tests with this mark.
+    let slow_mark = ["#[ig", "nore = \"slow"].concat();
     let mut breaches = Vec::new();
     for source in FOLDERS.into_iter().flat_map(sources) {
         let Source { path, text } = &source;
         for (index, line) in text.lines().enumerate() {
+            let line = line.trim_start();
+            let line = line.strip_prefix(&slow_mark).unwrap_or(line);
             for word in words.iter().filter(|word| line.contains(word.as_str())) {
                 breaches.push(format!("{path}:{}: {word}", index + 1));
             }

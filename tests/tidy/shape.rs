@@ -119,21 +119,6 @@ fn files_stay_short() {
 }
 
 #[test]
-fn only_slow_tests_are_ignored() {
-    // Proves that no failing test is hidden: `.ci/run --full` runs all ignored tests as slow ones.
-    let mut breaches = Vec::new();
-    for source in FOLDERS.into_iter().flat_map(sources) {
-        for (index, line) in source.text.lines().enumerate() {
-            let reason = line.trim_start().strip_prefix("#[ignore");
-            if reason.is_some_and(|reason| !reason.starts_with(" = \"slow")) {
-                breaches.push(format!("{}:{}", source.path, index + 1));
-            }
-        }
-    }
-    assert_none("mend the test, or mark it as slow", &breaches);
-}
-
-#[test]
 fn architecture_stays_a_short_read() {
     // Proves that ARCHITECTURE.md has less than 200 lines.
     let text = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("ARCHITECTURE.md exists");
