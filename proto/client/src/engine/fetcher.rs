@@ -30,7 +30,7 @@ const NEARBY_MS: u64 = 10 * REFRESH_EVERY_MS;
 /// take the places of others. So it asks for one only after this many answers of a broker in which
 /// at least `QUIET_PARTITIONS_MIN` partitions had no records.
 const QUIET_ANSWERS_MIN: u32 = 8;
-const QUIET_PARTITIONS_MIN: usize = 8;
+const QUIET_PARTITIONS_MIN: usize = 4;
 
 /// Where a consumer is in its partitions. Its owner may move them between two steps.
 #[derive(Debug)]
