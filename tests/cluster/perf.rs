@@ -314,13 +314,16 @@ fn a_report_claims_no_sync_for_a_topic_that_caches() {
 #[test]
 fn a_report_claims_no_sync_for_local_caching_only_if_the_node_has_a_buffer() {
     let home = tempfile::tempdir().unwrap();
-    for (setting, syncs) in [("dir=/dev/shm", false), ("bytes=0", true)] {
+    let tmpfs = tempfile::tempdir_in("/dev/shm").unwrap();
+    let folder = format!("dir={}", tmpfs.path().display());
+    for (setting, syncs) in [(&*folder, false), ("bytes=0", true)] {
         let words = format!(
             "run request-latency --start streambus,node.cores=1,storage.crash_buffer_{setting} \
              --warm-up 0 --duration 500ms --no-probe --topic-config write.caching=local"
         );
         let run = &perf(home.path(), &words)["runs"][0];
         assert_eq!(run["conditions"]["syncs"], syncs, "{setting}");
+        assert_eq!(std::fs::read_dir(tmpfs.path()).unwrap().count(), 0);
     }
 }
 

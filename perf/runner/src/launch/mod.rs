@@ -101,6 +101,21 @@ impl Node {
         Ok(())
     }
 
+    /// Sends SIGTERM, and gives the node some seconds to end.
+    fn ask_to_stop(&mut self) {
+        let Some(process) = &mut self.process else {
+            return;
+        };
+        let runs = |process: &mut Child| matches!(process.try_wait(), Ok(None));
+        if !runs(process) || kill_process(Pid::from_child(process), Signal::TERM).is_err() {
+            return;
+        }
+        let began = Instant::now();
+        while runs(process) && began.elapsed() < Duration::from_secs(15) {
+            std::thread::sleep(Duration::from_millis(10));
+        }
+    }
+
     fn kill(&mut self) {
         if let Some(mut process) = self.process.take() {
             // It may have ended already.
@@ -121,8 +136,12 @@ impl Node {
 }
 
 impl Drop for Node {
-    /// Its data is deleted next, so it need not stop in good order.
+    /// Its data is deleted next, so it need not stop in good order. But a crash buffer is outside
+    /// of the data, and a kill would leave it in the machine's memory.
     fn drop(&mut self) {
+        if self.place.home.join("data/caching").exists() {
+            self.ask_to_stop();
+        }
         self.kill();
     }
 }
@@ -136,18 +155,6 @@ pub(crate) struct LocalCluster {
     relays: Relays,
     /// After `nodes`, so that they end first.
     _home: TempDir,
-    /// After `_home`, because a buffer stays for as long as its data directory does.
-    _buffers: LeftBuffers,
-}
-
-/// Frees the crash buffers of killed nodes when it is dropped.
-#[derive(Debug)]
-struct LeftBuffers;
-
-impl Drop for LeftBuffers {
-    fn drop(&mut self) {
-        streambus_shards::SurvivingMemory::remove_orphans(None);
-    }
 }
 
 impl LocalCluster {
@@ -200,7 +207,6 @@ impl LocalCluster {
             security: security.clone(),
             relays,
             _home: home,
-            _buffers: LeftBuffers,
         };
         cluster.revive(runner)?;
         let running = Subject::running(cluster.endpoint());
