@@ -345,7 +345,7 @@ fn end_without_cores(health: Arc<Health>, drain_timeout: Duration) -> Result<(),
         looks = if stuck.is_empty() { 0 } else { looks + 1 };
         (since >= drain_timeout && looks >= STUCK_LOOKS).then(|| {
             let reason = format!(
-                "cores {stuck:?} are stuck and the timeout shutdown.drain_timeout_ms={} is over, so the process ends without them; all acknowledged records are on disk and are verified at the next start",
+                "cores {stuck:?} are stuck and the timeout shutdown.drain_timeout_ms={} is over, so the process ends without them; all synced records are on disk and are verified at the next start",
                 drain_timeout.as_millis()
             );
             (reason, 1)

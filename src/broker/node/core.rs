@@ -421,7 +421,7 @@ async fn report(shard: Rc<Shard>, start: Arc<Start>) {
 async fn stop_on_failure(shard: Rc<Shard>) {
     let reason = shard.lifecycle.failure().await;
     halt::<()>(&format!(
-        "storage failed, so no more records are acknowledged: {reason}; all acknowledged records are on disk and are verified at the next start"
+        "storage failed, so no more records are acknowledged: {reason}; all synced records are on disk and are verified at the next start"
     ))
     .await;
 }
