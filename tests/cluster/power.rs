@@ -115,11 +115,13 @@ fn create_local_topic(broker: &Broker) -> TopicPartition {
     TopicPartition::new("ticks", 0)
 }
 
-/// Waits until the node has the marks of the topic and of its buffer.
+/// Waits until the node has the marks of the topic and of its buffer, and makes them durable.
 fn await_marks(data: &Path) {
+    let folder = data.join("caching");
     eventually("the topic caches", || {
-        fs::read_dir(data.join("caching")).is_ok_and(|marks| marks.count() == 2)
+        fs::read_dir(&folder).is_ok_and(|marks| marks.count() == 2)
     });
+    fs::File::open(folder).unwrap().sync_all().unwrap();
 }
 
 /// The end of the partition, and its leader epoch.

@@ -145,7 +145,12 @@ fn a_buffer_is_not_replayed_onto_another_lane_or_state() {
             let wal = Path::new(DIR).join(names::wal(1));
             let earlier = disk::read_file(&wal).await.unwrap();
             commit_without_a_buffer(1).await;
-            let (lane, _) = opened(DIR).await;
+            // The replayed file counts as memory, which a lane that is not started never frees.
+            let roomy = LaneConfig {
+                memtable_bytes: 512 << 10,
+                ..small()
+            };
+            let (lane, _) = Lane::open(Path::new(DIR), roomy).await.unwrap();
             attach(&lane, 1).await;
             assert!(buffered(&lane, key(0), &batch(1, 5, b"tick")));
             drop(lane);
