@@ -222,7 +222,7 @@ impl Stream {
         Ok(count)
     }
 
-    /// Begins to write the slices, in one system call with those of other tasks that are ready. That
+    /// Begins to write the slices, in one system call with those of other ready tasks. That
     /// takes one yield. Returns how much is written: the rest, which may be everything, is left for
     /// [`Stream::write`]. If this is dropped, any part may have been sent.
     pub async fn write_together(&self, slices: &[Buf]) -> (usize, WriteCursor) {

@@ -33,8 +33,8 @@ use crate::tuning::Tuning;
 /// The most operations of a core at a time. Further ones wait.
 const OPERATIONS_MAX: usize = 256;
 
-/// The most operations of [`Uring::run_at_once`]. They take no place among the others, and the queue
-/// of completions has room for both kinds.
+/// The most operations of [`Uring::run_at_once`]. They take no place among the others. The
+/// queue of completions has room for both kinds.
 pub(crate) const AT_ONCE_MAX: usize = 128;
 const _: () = assert!(AT_ONCE_MAX <= OPERATIONS_MAX);
 
@@ -269,8 +269,8 @@ impl Uring {
         (in_words(result), unbox(keep))
     }
 
-    /// Runs operations that never wait with one system call. Passes the index and the result of each
-    /// to `completed`.
+    /// Runs operations that never wait with one system call. Passes the index and the result of
+    /// each to `completed`.
     ///
     /// # Safety
     /// Everything that the entries point to lives until this returns.

@@ -260,8 +260,8 @@ impl MemLog {
         first.into_iter().flatten().chain(behind)
     }
 
-    /// Passes the batches from the one that contains `offset`, or the next one, to `push`, as far as
-    /// `read` allows. Each call gets whole batches, and the offset after them.
+    /// Passes the batches from the one that contains `offset`, or the next one, to `push`, as far
+    /// as `read` allows. Each call gets whole batches, and the offset after them.
     pub(crate) fn read(
         &self,
         offset: Offset,

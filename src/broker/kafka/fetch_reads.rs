@@ -1,5 +1,5 @@
-//! What a connection keeps from one fetch to the next, so that a reader at the tail neither resolves
-//! its topic nor allocates its lists again.
+//! What a connection keeps from one fetch to the next, so that a reader at the tail neither
+//! resolves its topic nor allocates its lists again.
 
 use streambus_broker_shard::asks::{AwaitItem, ReadItem, ReadOutcome};
 use streambus_metadata::MetadataIndex;

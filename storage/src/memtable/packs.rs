@@ -1,8 +1,8 @@
 //! Copies of adjacent small batches of a partition, so that a read gets them as one slice.
 //!
-//! Small batches lie apart in the log's memory, and a slice for each costs far more than a copy, here
-//! and in the kernel. The first reader gets a copy of its own. The copy of the second reader is kept
-//! as a **pack**, and later readers share it. So batches that are read once take no further memory.
+//! Small batches lie apart in the log's memory, and a slice for each costs far more than a copy.
+//! The first reader gets a copy of its own. The copy of the second reader is kept as a **pack**,
+//! and later readers share it. So batches that are read once take no further memory.
 
 use std::cell::Cell;
 use std::collections::VecDeque;

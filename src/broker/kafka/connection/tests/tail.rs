@@ -1,5 +1,5 @@
-//! A reader at the tail: what its fetches cost, and that what it keeps between them never outlasts a
-//! change.
+//! A reader at the tail: what its fetches cost, and that what it keeps between them never outlasts
+//! a change.
 
 use streambus_broker_shard::testing::{absorb, on_a_core, place_on};
 use streambus_metadata::tables::client_quotas::{ClientEntity, EntityName};
