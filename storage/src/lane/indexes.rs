@@ -141,7 +141,9 @@ impl Lane {
             let mut state = self.state.borrow_mut();
             state.stats.merged_bytes += job.position;
             // A log start, a truncation or a deletion may have passed a member meanwhile.
-            let is_whole = |id| state.tables.awaits_an_index(id);
+            // Damage that was found meanwhile is restored only in a table of its own.
+            let is_damaged = |id| state.damage.places().any(|(table, _)| table == id);
+            let is_whole = |id| state.tables.awaits_an_index(id) && !is_damaged(id);
             let are_whole = merged.member_ids().all(is_whole);
             if are_whole {
                 state.take_index(&merged);

@@ -242,7 +242,7 @@ impl Lane {
         // The readable parts of the table stay available. No other table is affected.
         tracing::error!(dir = %self.dir.display(), %error, "a table can't be read completely, so it is not merged or cleaned");
         self.note_error(&error);
-        self.state.borrow_mut().tables.set_unreadable(id);
+        self.set_unreadable(id, &error);
         self.abandon(work.take()).await;
         Ok(true)
     }

@@ -81,6 +81,16 @@ impl Lane {
         }
     }
 
+    /// Excludes a table from merges after this error. A merged index is split instead, and the
+    /// member that has failed is excluded. Otherwise each new index would hide that member again.
+    pub(super) fn set_unreadable(&self, id: u64, error: &StorageError) {
+        let tables = &mut self.state.borrow_mut().tables;
+        tables.set_unreadable(id);
+        if let Some(member) = failed_table(error) {
+            tables.set_member_unreadable(member);
+        }
+    }
+
     /// Opens a table that is in a merged index. `None` if it is in none, or can't be opened.
     async fn open_member(&self, id: u64) -> Option<Rc<Table>> {
         let (merged, member) = {
@@ -242,6 +252,9 @@ impl Lane {
             state.tables.set_index_lost(merged);
             self.keeper_wake.notify_one();
         }
+        if is_index && let Some(member) = failed_table(error) {
+            state.tables.set_member_unreadable(member);
+        }
         // Ignore tables that were deleted meanwhile. The positions of an index are in no file.
         let is_there = state.tables.has_file(id) && !is_index;
         if !is_there || !state.damage.note(id, position, what) {
@@ -256,6 +269,14 @@ impl Lane {
             what,
             "a table is damaged, so reads of these bytes fail; unless the node restores them, stop it and run `streambus storage verify`"
         );
+    }
+}
+
+/// The id of the table whose file could not be read.
+fn failed_table(error: &StorageError) -> Option<u64> {
+    match FileKind::of(error.failed_file()?.file_name()?.to_str()?) {
+        FileKind::Table { id } => Some(id),
+        _ => None,
     }
 }
 

@@ -213,6 +213,8 @@ pub(crate) struct Tables {
     /// For each member, the id of its merged index, and the number of those.
     members: BTreeMap<u64, u64>,
     index_count: usize,
+    /// The members that could not be read. They stay out of new indexes once theirs is split.
+    unreadable_members: BTreeSet<u64>,
     /// The merged indexes that are no longer in use, and whose files still exist.
     retired_indexes: Vec<ObsoleteTable>,
     /// The tables to sort for their readers.
@@ -254,6 +256,7 @@ impl Tables {
             indexes: IndexQueue::new(rules),
             members: BTreeMap::new(),
             index_count: 0,
+            unreadable_members: BTreeSet::new(),
             retired_indexes: Vec::new(),
             reread: BTreeSet::new(),
             next_id: manifest.next_table_id,

@@ -127,9 +127,18 @@ impl Tables {
         }
         let merged = self.remove(id).expect("the index is the lane's");
         self.retire_index(&merged.table);
-        for member in members {
+        for mut member in members {
+            member.unreadable |= self.unreadable_members.remove(&member.table.id());
             self.insert(member);
         }
+    }
+
+    /// Keeps a table out of the next merged index, if it is a member of one.
+    pub(crate) fn set_member_unreadable(&mut self, id: u64) {
+        let members = &self.members;
+        self.unreadable_members.insert(id);
+        self.unreadable_members
+            .retain(|id| members.contains_key(id));
     }
 
     pub(super) fn retire_index(&mut self, merged: &Rc<Table>) {

@@ -323,6 +323,23 @@ fn a_missing_stale_or_damaged_index_is_rebuilt() {
 }
 
 #[test]
+fn a_member_that_cannot_be_read_stays_out_of_the_next_index() {
+    simulated(|dir| async move {
+        let lane = opened(&dir, keyed()).await;
+        load(&lane, 0..6 * FILE_BATCHES).await;
+        let merged = first_table(&lane);
+        let member = merged.member_ids().next().unwrap();
+        let source = disk::remove_file(&dir.join("missing")).await.unwrap_err();
+        let error = StorageError::disk(&dir.join(crate::names::table(member)), source);
+        lane.set_unreadable(merged.id(), &error);
+        drop(merged);
+        tended(&lane, SIXTH_VERSION, 5).await;
+        assert_eq!(lane.stats().index_splits, 1);
+        assert_eq!(first_table(&lane).id(), member);
+    });
+}
+
+#[test]
 fn a_truncation_within_an_index_outlasts_it() {
     in_both_worlds(0..1, |dir| async move {
         let (lane, owner, _) = started(&dir, keyed()).await;
