@@ -47,10 +47,13 @@ pub(super) struct Label {
 
 impl Label {
     pub(super) fn new(owner: &Path) -> io::Result<Label> {
-        let owner = std::path::absolute(owner)?;
+        // A link or a working directory on the way may be gone later, while the owner is not.
+        let absolute = std::path::absolute(owner)?;
+        let directory = absolute.parent().unwrap_or(&absolute).canonicalize()?;
+        let owner = directory.join(absolute.file_name().unwrap_or_default());
         Ok(Label {
             root: DirectoryId::at(Path::new("/"))?,
-            directory: DirectoryId::at(owner.parent().unwrap_or(&owner))?,
+            directory: DirectoryId::at(&directory)?,
             owner,
         })
     }

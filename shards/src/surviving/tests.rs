@@ -103,6 +103,17 @@ fn a_copy_of_the_owner_gets_a_copy_of_surviving_memory_that_nobody_uses() {
 }
 
 #[test]
+fn surviving_memory_outlasts_a_link_to_its_owner() {
+    let machine = Machine::new();
+    let link = machine.disk.path().join("link");
+    symlink("data", &link).unwrap();
+    fs::write(machine.owner(), "").unwrap();
+    let label = Label::new(&link.join("owner")).unwrap();
+    fs::remove_file(link).unwrap();
+    assert!(!label.is_orphan());
+}
+
+#[test]
 fn only_surviving_memory_whose_owner_is_gone_is_an_orphan() {
     let machine = Machine::new();
     drop(machine.create().unwrap());

@@ -17,7 +17,9 @@ use streambus_metadata::tables::missing_buffers::REASON_CHARS_MAX;
 use streambus_proto::partition::PartitionKey;
 use streambus_settings::Config;
 use streambus_shards::sync::{Line, Notify, either};
-use streambus_shards::{DiskError, SurvivalError, SurvivingMemory, disk, rng_u64, sleep, spawn};
+use streambus_shards::{
+    DiskError, SurvivalError, SurvivingMemory, disk, rng_u64, sleep, spawn, timeout,
+};
 use streambus_storage::Lane;
 
 use super::left_marks::{Mark, create_mark, marks_directory, remove_mark};
@@ -246,8 +248,9 @@ impl CrashBuffers {
                 (!is_known).then_some(ReportBuffer { lane, missing })
             });
             if let Some(report) = news {
-                // After a refusal, the next round reports again.
-                let _ = plan.controller.submit(report.into()).await;
+                // The next round reports again, if need be. It must come soon even without a
+                // controller, because it also notices deleted buffers.
+                let _ = timeout(CHECK_INTERVAL, plan.controller.submit(report.into())).await;
             }
         }
     }
