@@ -140,8 +140,6 @@ impl Conn {
         if **self.client_id.borrow() != *client_id {
             self.client_id.replace(client_id.into());
             self.quotas.forget();
-            // An operator's id decides whether it reaches the topics of tenants.
-            self.reads.take();
         }
     }
 

@@ -53,6 +53,8 @@ pub(crate) struct ReadableTopic {
     pub(crate) name: TopicRef,
     /// The metadata with which it was resolved. Rights come from there too.
     pub(crate) index: MetadataIndex,
+    /// Whether the client's id asked for the topics of all tenants then.
+    pub(crate) is_for_all_tenants: bool,
     pub(crate) id: TopicId,
     pub(crate) partitions: i32,
     /// The largest batch that it accepts.

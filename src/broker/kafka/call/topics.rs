@@ -118,7 +118,11 @@ impl<H: Host> Call<H> {
         let index = self.broker.image(|image| image.index());
         // The audit log repeats a grant from time to time.
         let is_logged = self.conn.audit.is_some() && self.broker.config().audit.grants;
-        last.take_if(|it| is_logged || it.index != index || it.name != *name);
+        let is_for_all_tenants = self.conn.asks_for_all_tenants();
+        last.take_if(|it| {
+            let has_same_rights = it.index == index && it.is_for_all_tenants == is_for_all_tenants;
+            is_logged || !has_same_rights || it.name != *name
+        });
         if let Some(known) = last {
             return Ok(known);
         }
@@ -126,6 +130,7 @@ impl<H: Host> Call<H> {
         Ok(last.insert(ReadableTopic {
             name: name.clone(),
             index,
+            is_for_all_tenants,
             id: topic.id,
             partitions: topic.partition_count(),
             batch_bytes_max: self.batch_bytes_max(std::iter::once(topic.id)),
