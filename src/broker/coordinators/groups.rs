@@ -298,9 +298,9 @@ impl GroupCoordinator {
         let asker = Asker::TxnOffsetCommit(client.version);
         let id = &request.transactional_id;
         let verifier = &self.shard.writers.verifier;
-        let verified = verifier.verify(log.key(), &batch, id, asker).await?;
+        let verification = verifier.verify(log.key(), &batch, id, asker).await?;
         // Clients know no other code for a coordinator that has moved. Java's stop at any other.
-        let admission = log.admit(&batch, verified);
+        let admission = log.admit(&batch, verification);
         match admission.map_err(|_| ErrorCode::NotCoordinator)? {
             // A marker that waits would end the transaction before these offsets are in the log.
             Admission::Append { .. } if !log.has_queue() => Ok(()),

@@ -130,9 +130,9 @@ impl Verifier {
         let task = spawn(async move {
             place.first().await;
             let state = match verifier.verify_batch(&item, &facts).await {
-                Ok(verified) => {
-                    if let Some(verified) = verified {
-                        item.origin = AppendOrigin::VerifiedClient(verified);
+                Ok(answer) => {
+                    if let Some(verification) = answer {
+                        item.origin = AppendOrigin::VerifiedClient(verification);
                     }
                     let appender = &verifier.appender;
                     appender.append_or_queue(&item, checked).done().await
