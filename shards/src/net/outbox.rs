@@ -29,12 +29,12 @@ const BYTES_MAX: usize = 512 << 10;
 const FLAGS: u32 = (libc::MSG_DONTWAIT | libc::MSG_NOSIGNAL).cast_unsigned();
 
 thread_local! {
-    static OUTBOX: RefCell<Outbox> = RefCell::default();
+    static OUTBOX: RefCell<PendingSends> = RefCell::default();
 }
 
 /// The sends of one core that are not submitted yet. Each has a task that will submit it.
 #[derive(Default)]
-struct Outbox {
+struct PendingSends {
     /// Each socket, and the number of its slices.
     sends: Vec<(Rc<WatchedSocket>, usize)>,
     slices: Vec<Buf>,
@@ -44,7 +44,7 @@ struct Outbox {
     headers: Vec<libc::msghdr>,
 }
 
-impl Outbox {
+impl PendingSends {
     fn add(&mut self, socket: &Rc<WatchedSocket>, slices: &[Buf], bytes: usize) {
         self.sends.push((Rc::clone(socket), slices.len()));
         self.slices.extend_from_slice(slices);
@@ -102,7 +102,7 @@ struct QueuedSend<'a>(&'a WatchedSocket);
 impl Drop for QueuedSend<'_> {
     fn drop(&mut self) {
         if self.0.sent_together.get().is_none() {
-            OUTBOX.with_borrow_mut(Outbox::submit);
+            OUTBOX.with_borrow_mut(PendingSends::submit);
         }
     }
 }

@@ -561,7 +561,7 @@ fn aborted_transactions(
 }
 
 /// A topic of the response, and the records to insert into it.
-struct TopicPart<'a> {
+struct ResponseTopic<'a> {
     topic: &'a TopicRef,
     partitions: ArrayBuilder<PartitionData<'static>>,
     /// The batches of each partition that has some, in the order of `partitions`.
@@ -571,14 +571,14 @@ struct TopicPart<'a> {
 /// The topics of a response, in the order of their first partitions. Most responses have one, which
 /// needs no list.
 #[derive(Default)]
-struct TopicParts<'a> {
-    earlier: Vec<TopicPart<'a>>,
+struct ResponseTopics<'a> {
+    earlier: Vec<ResponseTopic<'a>>,
     places: FxHashMap<&'a TopicRef, usize>,
-    newest: Option<TopicPart<'a>>,
+    newest: Option<ResponseTopic<'a>>,
 }
 
-impl<'a> TopicParts<'a> {
-    fn part_of(&mut self, topic: &'a TopicRef, version: i16) -> &mut TopicPart<'a> {
+impl<'a> ResponseTopics<'a> {
+    fn part_of(&mut self, topic: &'a TopicRef, version: i16) -> &mut ResponseTopic<'a> {
         if let Some(place) = self.places.get(topic) {
             return &mut self.earlier[*place];
         }
@@ -586,7 +586,7 @@ impl<'a> TopicParts<'a> {
             self.places.insert(other.topic, self.earlier.len());
             self.earlier.push(other);
         }
-        self.newest.get_or_insert_with(|| TopicPart {
+        self.newest.get_or_insert_with(|| ResponseTopic {
             topic,
             partitions: ArrayBuilder::new(version, FetchResponse::FLEXIBLE_FROM),
             records: Vec::new(),
@@ -632,7 +632,7 @@ async fn encode_response(
     reply_to: ReplyTo,
 ) -> Result<Slices, CloseReason> {
     let mut leaders = Leaders::new(call);
-    let mut topics = TopicParts::default();
+    let mut topics = ResponseTopics::default();
     let mut steps = Steps::default();
     for (wanted, outcome) in plan.wanted.iter().zip(outcomes) {
         steps.next().await;

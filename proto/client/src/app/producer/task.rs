@@ -25,7 +25,7 @@ impl ProducerTask {
             tokio::select! {
                 biased;
                 () = hub.network.exchange(self.sender.lines().collect(), turn) => {}
-                // An idle producer waits for no broker, but for a record from another thread.
+                // An idle producer waits only for a record from another thread.
                 () = polling(hub.network.config.poll, hub.wake.notified()) => {}
             }
         }
