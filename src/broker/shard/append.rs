@@ -225,8 +225,8 @@ impl Appender {
     ///
     /// 1. This core sends the batch with sequence 0 to the old core, which may refuse it.
     /// 2. The move ends, and this core sends the batch with sequence 5 to the new core.
-    /// 3. The new core has never heard of sequence 0. Only this core has seen both batches, so it names
-    ///    0 in [`AppendItem::awaited`].
+    /// 3. The new core has never heard of sequence 0. Only this core has seen both batches, so it
+    ///    names 0 in [`AppendItem::awaited`].
     ///
     /// If the old core appends sequence 0, the partition knows the producer and ignores the entry.
     pub(super) fn remember_if_moving(&self, items: &[AppendItem]) {
