@@ -3,8 +3,9 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 use streambus_client::blocking::ClusterDescription;
-use streambus_operations::nodes::Node;
+use streambus_operations::nodes::{Node, Role};
 use streambus_operations::results::ClusterSummary;
+use streambus_proto::ids::BrokerId;
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{print, table};
@@ -28,25 +29,29 @@ impl Info {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect(&self.bootstrap)?;
         let described = client.describe_cluster()?;
+        // Every user may list the brokers. The quorum needs a right, and an older Kafka has none.
+        let nodes = client.impatiently(Node::all).ok();
         let text = match self.format {
-            Format::Text => to_text(&described),
-            Format::Json => {
-                // Every user may list the brokers. The quorum needs a right, and an older Kafka
-                // has none.
-                let nodes = client.impatiently(Node::all).ok();
-                to_json(&described, nodes.as_deref())
-            }
+            Format::Text => to_text(&described, nodes.as_deref()),
+            Format::Json => to_json(&described, nodes.as_deref()),
         };
         print(&text).map(drop).map_err(CliError::Output)
     }
 }
 
-fn to_text(cluster: &ClusterDescription) -> String {
+/// The first broker of the node that is the controller. Kafka's metadata name a controller too, but
+/// that is only a broker which takes admin requests.
+fn controller(nodes: Option<&[Node]>) -> Option<BrokerId> {
+    let node = nodes?.iter().find(|node| node.role == Role::Controller)?;
+    node.brokers.first().map(|broker| broker.id)
+}
+
+fn to_text(cluster: &ClusterDescription, nodes: Option<&[Node]>) -> String {
     let rows: Vec<_> = cluster
         .brokers
         .iter()
         .map(|broker| {
-            let role = if Some(broker.id) == cluster.controller {
+            let role = if Some(broker.id) == controller(nodes) {
                 "controller"
             } else {
                 ""
@@ -79,7 +84,7 @@ struct ListedBroker<'a> {
     host: &'a str,
     port: u16,
     rack: Option<&'a str>,
-    /// Whether Kafka's protocol names this broker as the controller.
+    /// Whether this is the first broker of the controller's node.
     controller: bool,
 }
 
@@ -89,7 +94,7 @@ fn to_json(cluster: &ClusterDescription, nodes: Option<&[Node]>) -> String {
         host: &broker.host,
         port: broker.port,
         rack: broker.rack.as_deref(),
-        controller: Some(broker.id) == cluster.controller,
+        controller: Some(broker.id) == controller(nodes),
     });
     json::line(&InfoOutput {
         cluster: ClusterSummary::of(&cluster.id, nodes),
@@ -100,8 +105,6 @@ fn to_json(cluster: &ClusterDescription, nodes: Option<&[Node]>) -> String {
 #[cfg(test)]
 mod tests {
     use streambus_client::router::Broker;
-    use streambus_operations::nodes::Role;
-    use streambus_proto::ids::BrokerId;
 
     use super::*;
 
@@ -121,23 +124,24 @@ mod tests {
 
     #[test]
     fn the_cluster_is_shown_for_people_and_programs() {
-        // Proves: both forms name every broker and the controller (golden).
-        assert_eq!(
-            to_text(&cluster()),
-            "cluster c1\nBROKER  ADDRESS          RACK  ROLE\n0       127.0.0.1:10092  -\n\
-             1       127.0.0.1:10092  a     controller\n"
-        );
-        let node = Node {
+        // Proves: both forms name every broker, and the quorum's controller (golden).
+        let nodes = [Node {
             number: 0,
             ids: BrokerId(0)..BrokerId(1_000),
             brokers: cluster().brokers,
             role: Role::Controller,
-        };
+        }];
         assert_eq!(
-            to_json(&cluster(), Some(&[node])),
+            to_text(&cluster(), Some(&nodes)),
+            "cluster c1\nBROKER  ADDRESS          RACK  ROLE\n\
+             0       127.0.0.1:10092  -     controller\n1       127.0.0.1:10092  a\n"
+        );
+        assert!(!to_text(&cluster(), None).contains("controller"));
+        assert_eq!(
+            to_json(&cluster(), Some(&nodes)),
             "{\"brokers\":[\
-             {\"controller\":false,\"host\":\"127.0.0.1\",\"id\":0,\"port\":10092,\"rack\":null},\
-             {\"controller\":true,\"host\":\"127.0.0.1\",\"id\":1,\"port\":10092,\"rack\":\"a\"}],\
+             {\"controller\":true,\"host\":\"127.0.0.1\",\"id\":0,\"port\":10092,\"rack\":null},\
+             {\"controller\":false,\"host\":\"127.0.0.1\",\"id\":1,\"port\":10092,\"rack\":\"a\"}],\
              \"cluster_id\":\"c1\",\"controller\":0,\"nodes\":1,\"release\":null,\
              \"this_node\":null,\"version\":null}\n"
         );
