@@ -164,7 +164,8 @@ fn describe(
             let keys = resource.configuration_keys.as_ref();
             // Only a request that names them gets them, because tools copy all settings of a topic.
             if keys.is_some_and(|keys| !keys.is_empty()) {
-                let facts = topic_facts(cluster, &topic).into_iter();
+                let is_for_tenant = call.conn.principal.tenant().is_some();
+                let facts = topic_facts(cluster, &topic, is_for_tenant).into_iter();
                 entries.extend(facts.filter(|entry| asked(&entry.name)));
             }
             Ok(entries)
@@ -458,6 +459,7 @@ fn broker_entry(
 fn topic_facts(
     cluster: ClusterFacts<'_>,
     topic: &Topic,
+    is_for_tenant: bool,
 ) -> Vec<DescribeConfigsResourceResult<'static>> {
     let entry = |name: &'static str, kind: Kind, value: String| DescribeConfigsResourceResult {
         name: name.into(),
@@ -471,7 +473,11 @@ fn topic_facts(
     if let Some(factor) = cluster.wanted_replicas(topic) {
         facts.push(entry(WANTED_REPLICAS, Kind::Int, factor.to_string()));
     }
-    if let Some((count, reason)) = cluster.unbuffered_replicas(topic) {
+    if let Some((count, mut reason)) = cluster.unbuffered_replicas(topic) {
+        if is_for_tenant {
+            // The reason names paths of the server.
+            "a node has no crash buffer; ask the cluster's operator".clone_into(&mut reason);
+        }
         facts.push(entry(UNBUFFERED_REPLICAS, Kind::Int, count.to_string()));
         facts.push(entry(UNBUFFERED_REASON, Kind::String, reason));
     }
