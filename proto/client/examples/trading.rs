@@ -104,7 +104,7 @@ impl Ledger {
 
 /// A takeover has an offset, but it is no trade.
 fn is_takeover(record: &ConsumedRecord) -> bool {
-    record.value().is_none_or(<[u8]>::is_empty)
+    record.value().is_none()
 }
 
 async fn sole_writer(cluster: &Cluster) -> Result<SoleWriter, ClaimError> {

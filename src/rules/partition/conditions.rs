@@ -69,7 +69,7 @@ pub enum ConditionRefusal {
     TakeoverWithoutProducer,
     /// A takeover has a value.
     #[error(
-        "record {0} of the batch has {TAKEOVER_HEADER} and a value; send it without a value, and read up to its offset before you write"
+        "record {0} of the batch has {TAKEOVER_HEADER} and a value; send it with a null value, and read up to its offset before you write"
     )]
     TakeoverWithValue(i32),
     /// A marker would take an offset.
@@ -124,7 +124,7 @@ impl BatchConditions {
         }
         if header.key == TAKEOVER_HEADER.as_bytes() {
             self.has_takeover = true;
-            if value.is_some_and(|value| !value.is_empty()) {
+            if value.is_some() {
                 self.malformed
                     .get_or_insert(ConditionRefusal::TakeoverWithValue(place));
             }
@@ -213,7 +213,7 @@ mod tests {
     use crate::partition::tests::{empty, idempotent, plain};
 
     /// Producer 1 has offset 0, and producer 2 has offset 1. Spaces part records, and commas their
-    /// headers. A record with the header `valued` has a value.
+    /// headers. A record with the header `valued` has a value, which is empty.
     fn check(
         records: &str,
         producer: Option<i64>,
@@ -238,7 +238,7 @@ mod tests {
                     value: value.map(str::as_bytes),
                 }
             });
-            let value = record.contains("valued").then_some(&b"trade"[..]);
+            let value = record.contains("valued").then_some(&b""[..]);
             conditions.see(headers, value);
         }
         // The epoch has risen, as it does after a refusal.

@@ -99,7 +99,7 @@ fn a_takeover_fences_a_writer_that_never_pauses() {
         let mut standby = writer(&cluster, topic).await.unwrap();
         primary.claim(Offset(0), record("a")).await.unwrap();
         let valued = standby.take_over(record("trade")).await.unwrap_err();
-        assert!(valued.to_string().contains("without a value"), "{valued}");
+        assert!(valued.to_string().contains("a null value"), "{valued}");
 
         let runaway = async {
             loop {

@@ -76,12 +76,12 @@ impl ChainWriter {
         }
     }
 
-    /// Takes a record.
+    /// Takes a record. An empty text is a null value.
     pub fn push(&mut self, condition: Condition, text: String) {
         let record = NewRecord {
             timestamp: wall_ms(),
             key: None,
-            value: Some(text.as_bytes()),
+            value: Some(text.as_bytes()).filter(|_| !text.is_empty()),
             headers: &[condition.header()],
         };
         let ticket = self.core.append(&self.to, &record, clock_ms());
