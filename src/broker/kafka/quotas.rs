@@ -256,7 +256,7 @@ fn client_quota(
 
 #[cfg(test)]
 mod tests {
-    use streambus_metadata::{Change, Delta};
+    use streambus_metadata::{Change, Delta, FIFTH_VERSION};
 
     use super::*;
 
@@ -267,7 +267,7 @@ mod tests {
         let exact = |name: &str| EntityName::Exact(name.to_owned());
         let absent = || EntityName::Absent;
         let default = || EntityName::Default;
-        let mut image = Image::default();
+        let mut image = Image::of_version(FIFTH_VERSION);
         let absorb = |image: &mut Image, change| {
             image.absorb(&Delta {
                 after: image.index(),

@@ -1,5 +1,6 @@
 //! Tests what a core knows of producers and their transactions.
 
+use streambus_metadata::tables::UncleanElection;
 use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_rules::partition::Overlap;
 
@@ -314,6 +315,9 @@ async fn cut_within_a_table(_: Rc<Shard>) {
     let first = abort(&shard, key, ProducerId(1)).await;
     flush(&shard, key).await;
     let leader_epoch = LeaderEpoch(4);
+    // Only an unclean election may cut committed records.
+    let election = UncleanElection { leader_epoch };
+    absorb(&shard, Change::put((key.topic, key.index), election));
     move_to(&shard, key.topic, 0, &[1, 0], leader_epoch);
     let source = shard.replicas.sources.next_source().await;
     assert!(
