@@ -208,6 +208,13 @@ pub(super) fn is_settled(lane: &Lane) -> bool {
     lane.wal_wake.is_awaited() && lane.keeper_wake.is_awaited() && lane.delete_wake.is_awaited()
 }
 
+impl Lane {
+    /// [`is_settled`], for the tests of other modules.
+    pub(crate) fn is_settled(&self) -> bool {
+        is_settled(self)
+    }
+}
+
 /// Waits until the lane [`is_settled`].
 pub(super) async fn settled(lane: &Lane) {
     while !is_settled(lane) {

@@ -11,13 +11,14 @@ use std::collections::BTreeMap;
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
+use std::time::Duration;
 
 use streambus_proto::ids::{LeaderEpoch, TopicId};
 use streambus_proto::partition::LogEnds;
 use streambus_proto::records::{BatchBuilder, BatchHeader, BatchView, Codec, NewRecord};
 use streambus_shards::sim::{self, Simulation};
 use streambus_shards::sync::Notify;
-use streambus_shards::{run_alone, yield_now};
+use streambus_shards::{run_alone, sleep, yield_now};
 
 use super::*;
 use crate::clean::CleanPolicy;
@@ -139,6 +140,10 @@ async fn filled(dir: &Path, config: LaneConfig, payload_bytes: usize) -> Content
         content.insert((key, base), placed);
         while lane.ends(key).unwrap().durable_end < end {
             owner.moved.notified().await;
+        }
+        // A slow flush would change how many commits a memtable holds.
+        while !lane.is_settled() {
+            sleep(Duration::from_micros(100)).await;
         }
     }
     lane.close().await.unwrap();
