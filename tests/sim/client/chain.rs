@@ -81,7 +81,7 @@ impl ChainWriter {
         let record = NewRecord {
             timestamp: wall_ms(),
             key: None,
-            value: Some(text.as_bytes()).filter(|_| !text.is_empty()),
+            value: (!text.is_empty()).then_some(text.as_bytes()),
             headers: &[condition.header()],
         };
         let ticket = self.core.append(&self.to, &record, clock_ms());
