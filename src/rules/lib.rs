@@ -11,6 +11,7 @@
 //! | which batches a partition accepts, and what consumers see of it | [`partition`] |
 //! | which member of a group consumes which partitions | [`groups`] |
 //! | which member of a share group holds which records | [`shares`] |
+//! | which records a view shows | [`views`] |
 //! | what a user may do | [`access`] |
 //! | which metrics a client pushes, and how often | [`client_metrics`] |
 //! | how a quota is shared among all cores of a cluster | [`quota`] |
@@ -45,3 +46,4 @@ pub mod slow_disks;
 pub mod throttle;
 pub mod tiers;
 pub mod transactions;
+pub mod views;
