@@ -6,14 +6,11 @@
 'use strict'
 
 const { readFileSync } = require('node:fs')
-const { Kafka, CompressionTypes, CompressionCodecs, logLevel } = require('kafkajs')
+const { Kafka, CompressionTypes, logLevel } = require('kafkajs')
 const Cluster = require('kafkajs/src/cluster')
 const socketFactory = require('kafkajs/src/network/socketFactory')
 const { version } = require('kafkajs/package.json')
-const snappy = require('kafkajs-snappy')
-const lz4 = require('lz4js')
-const xxh32 = require('lz4js/xxh32')
-const zstd = require('@bokuweb/zstd-wasm')
+const { loadCodecs } = require('./codecs')
 const { runGroups } = require('./groups')
 const { runTransactions } = require('./transactions')
 
@@ -29,26 +26,6 @@ const CODECS = {
   lz4: CompressionTypes.LZ4,
   zstd: CompressionTypes.ZSTD,
 }
-
-// lz4js marks its frames as made of dependent blocks, which Kafka refuses. A batch here fits in one
-// block of 4 MiB, which depends on nothing: say so, and sign the frame's header again.
-function lz4Frame(buffer) {
-  const frame = Buffer.from(lz4.compress(buffer))
-  frame[4] |= 0x20
-  frame[6] = (xxh32.hash(0, frame, 4, 2) >> 8) & 0xff
-  return frame
-}
-
-// kafkajs brings gzip and leaves the others to plug-ins of this shape.
-CompressionCodecs[CompressionTypes.Snappy] = snappy
-CompressionCodecs[CompressionTypes.LZ4] = () => ({
-  compress: async encoder => lz4Frame(encoder.buffer),
-  decompress: async buffer => Buffer.from(lz4.decompress(buffer)),
-})
-CompressionCodecs[CompressionTypes.ZSTD] = () => ({
-  compress: async encoder => Buffer.from(zstd.compress(encoder.buffer)),
-  decompress: async buffer => Buffer.from(zstd.decompress(buffer)),
-})
 
 function record(index, base, codec) {
   const value = { 1: null, 2: '' }[index % 1000]
@@ -204,7 +181,7 @@ async function roundTrip(kafka, bootstrap, codec) {
 }
 
 async function main(bootstrap, part) {
-  await zstd.init()
+  await loadCodecs()
   const kafka = new Kafka({ clientId: 'clients', brokers: [bootstrap], logLevel: logLevel.NOTHING, ...security() })
   if (part === 'groups') return runGroups(kafka, equal)
   if (part === 'transactions') return runTransactions(kafka, below(kafka, bootstrap), equal)
