@@ -4,6 +4,7 @@ Each language has a program `members`, with the arguments CLIENT ACTION SERVER T
 
   consume   joins with a session of AMOUNT ms, prints `read PARTITION OFFSET` for each record, and commits;
             a member of the protocol `consumer` closes when a line arrives on its standard input
+  show      does the same with read_committed, and prints `read PARTITION OFFSET KEY VALUE`
   commit    commits an offset with AMOUNT bytes of metadata
   delete    deletes the group
   transact  starts a producer with a transaction timeout of AMOUNT ms

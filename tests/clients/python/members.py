@@ -9,7 +9,13 @@ AMOUNT = int(sys.argv[8])
 # aiokafka and kafka-python share these names.
 MEMBER = {"bootstrap_servers": SERVER, "group_id": GROUP, "group_instance_id": INSTANCE or None,
           "session_timeout_ms": AMOUNT, "heartbeat_interval_ms": 300, "auto_commit_interval_ms": 200,
-          "auto_offset_reset": "earliest"}
+          "auto_offset_reset": "earliest",
+          "isolation_level": "read_committed" if ACTION == "show" else "read_uncommitted"}
+
+
+def report(partition: int, offset: int, key: bytes, value: bytes) -> None:
+    """Prints the line of a record."""
+    print("read", partition, offset, *([key.decode(), value.decode()] if ACTION == "show" else []), flush=True)
 
 
 def confluent():
@@ -35,7 +41,7 @@ def confluent():
             if (record := consumer.poll(0.1)) is not None:
                 if record.error():
                     raise KafkaException(record.error())
-                print("read", record.partition(), record.offset(), flush=True)
+                report(record.partition(), record.offset(), record.key(), record.value())
         consumer.close()
 
 
@@ -54,7 +60,7 @@ def kafka_python():
     else:
         assignor = RangePartitionAssignor if PROTOCOL == "eager" else CooperativeStickyAssignor
         for record in KafkaConsumer(TOPIC, partition_assignment_strategy=[assignor], **MEMBER):
-            print("read", record.partition, record.offset, flush=True)
+            report(record.partition, record.offset, record.key, record.value)
 
 
 async def aio():
@@ -69,7 +75,7 @@ async def aio():
     else:
         async with AIOKafkaConsumer(TOPIC, **MEMBER) as consumer:
             async for record in consumer:
-                print("read", record.partition, record.offset, flush=True)
+                report(record.partition, record.offset, record.key, record.value)
 
 
 try:

@@ -37,6 +37,9 @@ func franzConsume() {
 	if instance != "" {
 		options = append(options, kgo.InstanceID(instance))
 	}
+	if action == "show" {
+		options = append(options, kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	}
 	client := franzClient(append(options, kgo.ConsumerGroup(group), kgo.ConsumeTopics(topic), kgo.SessionTimeout(timeout),
 		kgo.HeartbeatInterval(heartbeatInterval), kgo.AutoCommitInterval(commitInterval), kgo.FetchMaxWait(commitInterval))...)
 	defer client.Close()
@@ -44,6 +47,6 @@ func franzConsume() {
 	go func() { fmt.Scanln(); stop() }()
 	for fetches := client.PollFetches(ctx); ctx.Err() == nil; fetches = client.PollFetches(ctx) {
 		check(fetches.Err())
-		fetches.EachRecord(func(record *kgo.Record) { fmt.Println("read", record.Partition, record.Offset) })
+		fetches.EachRecord(func(record *kgo.Record) { report(record.Partition, record.Offset, record.Key, record.Value) })
 	}
 }

@@ -30,6 +30,15 @@ func must[T any](value T, err error) T {
 	return value
 }
 
+// report prints the line of a record.
+func report(partition int32, offset int64, key, value []byte) {
+	if action == "show" {
+		fmt.Println("read", partition, offset, string(key), string(value))
+	} else {
+		fmt.Println("read", partition, offset)
+	}
+}
+
 func main() {
 	map[string]func(){"franz-go": runFranz, "sarama": runSarama}[os.Args[1]]()
 }

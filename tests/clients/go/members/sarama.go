@@ -56,6 +56,9 @@ func saramaWide(client sarama.Client) {
 
 func saramaConsume(config *sarama.Config) {
 	config.Consumer.Offsets.Initial = sarama.OffsetOldest
+	if action == "show" {
+		config.Consumer.IsolationLevel = sarama.ReadCommitted
+	}
 	settings := &config.Consumer.Group
 	settings.InstanceId, settings.Session.Timeout, settings.Heartbeat.Interval = instance, timeout, heartbeatInterval
 	if protocol == "cooperative" {
@@ -74,7 +77,7 @@ func (printer) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 
 func (printer) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for record := range claim.Messages() {
-		fmt.Println("read", record.Partition, record.Offset)
+		report(record.Partition, record.Offset, record.Key, record.Value)
 		session.MarkMessage(record, "")
 	}
 	return nil

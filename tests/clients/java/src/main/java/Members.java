@@ -35,7 +35,8 @@ public final class Members {
                     config.putAll(protocol.equals("consumer") ? Map.of("group.protocol", protocol) : Map.of(
                         "session.timeout.ms", amount, "heartbeat.interval.ms", 300,
                         "partition.assignment.strategy", assignor.getName()));
-                    consume(config, topic);
+                    if (action.equals("show")) config.put("isolation.level", "read_committed");
+                    consume(config, topic, action.equals("show"));
                 }
             }
         } catch (Exception error) {
@@ -43,12 +44,13 @@ public final class Members {
         }
     }
 
-    private static void consume(Map<String, Object> config, String topic) throws Exception {
+    private static void consume(Map<String, Object> config, String topic, boolean shows) throws Exception {
         try (var consumer = new KafkaConsumer<>(config)) {
             consumer.subscribe(List.of(topic));
             while (System.in.available() == 0) {
                 for (var record : consumer.poll(Duration.ofMillis(100))) {
-                    System.out.println("read " + record.partition() + " " + record.offset());
+                    String content = shows ? " " + record.key() + " " + record.value() : "";
+                    System.out.println("read " + record.partition() + " " + record.offset() + content);
                 }
             }
         }
