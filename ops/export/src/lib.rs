@@ -1,0 +1,1 @@
+//! Writes the typed rows of a query as a Parquet file.
