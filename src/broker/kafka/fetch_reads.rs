@@ -1,11 +1,14 @@
 //! What a connection keeps from one fetch to the next, so that a reader at the tail neither
 //! resolves its topic nor allocates its lists again.
 
+use std::sync::Arc;
+
 use streambus_broker_shard::asks::{AwaitItem, ReadItem, ReadOutcome};
 use streambus_metadata::MetadataIndex;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_rules::partition::refusals::TopicRef;
+use streambus_rules::views::Filter;
 use streambus_storage::PartitionKey;
 
 /// Longer lists are freed. So a connection keeps about 2 KiB at most.
@@ -59,6 +62,8 @@ pub(crate) struct ReadableTopic {
     pub(crate) partitions: i32,
     /// The largest batch that it accepts.
     pub(crate) batch_bytes_max: usize,
+    /// The filter, if the topic is a view. The three fields above are then those of its base.
+    pub(crate) filter: Option<Arc<Filter>>,
 }
 
 impl ReadableTopic {

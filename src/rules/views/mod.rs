@@ -9,5 +9,5 @@ mod text;
 pub use filter::Filter;
 pub use text::{
     ENTRIES_MAX, ENTRY_BYTES_MAX, FilterError, FilterText, HEADER, HEADER_VALUES, KEY_PREFIXES,
-    KEYS, TEXT_BYTES_MAX, escape,
+    KEYS, TEXT_BYTES_MAX, entries, escape,
 };

@@ -81,7 +81,10 @@ pub enum FilterError {
 }
 
 /// The entries of a setting, sorted and without repeats. There is at least one, and none is empty.
-pub(super) fn entries(setting: &'static str, text: &str) -> Result<Vec<Box<[u8]>>, FilterError> {
+///
+/// # Errors
+/// If the text is malformed, has no entry, or exceeds a limit.
+pub fn entries(setting: &'static str, text: &str) -> Result<Vec<Box<[u8]>>, FilterError> {
     let check = |found, most, unit| {
         if found <= most {
             return Ok(());

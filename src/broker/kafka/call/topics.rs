@@ -134,6 +134,7 @@ impl<H: Host> Call<H> {
             id: topic.id,
             partitions: topic.partition_count(),
             batch_bytes_max: self.batch_bytes_max(std::iter::once(topic.id)),
+            filter: None,
         }))
     }
 
