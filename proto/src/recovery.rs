@@ -53,6 +53,7 @@ const RESTART: Carriage = Left("restart the producers");
 
 state_kinds! {
     Topics "topics with their records and settings", backup: Carried, mirror: Carried;
+    Views "views with their filters and owners", backup: Carried, mirror: Carried;
     Deletions "deletions of records", backup: Carried, mirror: OnRequest("--deletions");
     GroupOffsets "offsets of consumer groups", backup: Carried, mirror: Carried;
     ShareProgress "progress of share groups", backup: Carried, mirror: Carried;

@@ -20,8 +20,8 @@ use super::delta::{Change, Delta};
 use super::image::{ConfigScope, Image, PartitionPlace, Replica, Topic};
 use super::placement::{self, Placement};
 use super::tables::{
-    GroupConfigs, UncleanElection, clean_stops, core_moves, damaged_replicas, former_replicas,
-    node_disks, safe_defaults, tier_folders, wanted_replicas,
+    GroupConfigs, UncleanElection, ViewDefinition, clean_stops, core_moves, damaged_replicas,
+    former_replicas, node_disks, safe_defaults, tier_folders, views, wanted_replicas,
 };
 use super::view::NodeFile;
 use super::{
@@ -218,17 +218,11 @@ pub(crate) fn create_topic(
     file: &NodeFile,
 ) -> Result<Vec<Change>, Refusal> {
     check_new_name(image, name)?;
-    let taken = image.topic_by_id(id).is_some() || image.deleted_topics().contains(&id);
-    if taken || id == TopicId::ZERO {
-        // Random ids never collide. If they do, the random numbers are broken.
-        return Err(Refusal::new(
-            ErrorCode::UnknownServerError,
-            "the drawn topic id is taken",
-        ));
-    }
+    check_new_id(image, id)?;
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, None, name);
     let configs = alteration::replaced(configs, &topic_rules(&current))?;
+    views::refuse_view_settings(name, &configs)?;
     topics::check_together(&configs)?;
     check_validation(name, &configs)?;
     let (partitions, factor) = match layout {
@@ -278,7 +272,17 @@ pub(crate) fn create_topic(
     Ok([created].into_iter().chain(wanted).collect())
 }
 
-fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
+pub(crate) fn check_new_id(image: &Image, id: TopicId) -> Result<(), Refusal> {
+    let taken = image.topic_or_view_by_id(id).is_some() || image.deleted_topics().contains(&id);
+    if taken || id == TopicId::ZERO {
+        // Random ids never collide. If they do, the random numbers are broken.
+        let message = "the drawn topic id is taken";
+        return Err(Refusal::new(ErrorCode::UnknownServerError, message));
+    }
+    Ok(())
+}
+
+pub(crate) fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
     let own_name = match tenant::split(name) {
         Some((id, own_name)) if image.tenant(id).is_some() => {
             // A tenant that is being deleted gets no new topics.
@@ -300,7 +304,7 @@ fn check_new_name(image: &Image, name: &str) -> Result<(), Refusal> {
             "Creation of internal topic __cluster_metadata is prohibited.",
         ));
     }
-    if image.topic(name).is_some() {
+    if image.topic_or_view(name).is_some() {
         let message = format!("Topic '{name}' already exists.");
         return Err(Refusal::new(ErrorCode::TopicAlreadyExists, message));
     }
@@ -470,6 +474,9 @@ pub(super) fn delete_topic(image: &Image, id: TopicId, file: &NodeFile) -> Resul
             "Topic deletion is disabled: topics.delete_topic_enable is false",
         ));
     }
+    if let Some(view) = image.view_by_id(id) {
+        return Ok(Change::remove::<ViewDefinition>((view.base, id)));
+    }
     // An internal topic may be deleted only if a partition has no replica in service. If all its
     // replicas are lost, only a new topic gives the partition's groups a coordinator again.
     let has_a_copy = |place: &PartitionPlace| {
@@ -594,6 +601,7 @@ fn alter_topic_config(
     let layers = file.layers(image);
     let current = |name: &str| topic_value(&layers, Some(&topic.configs), name);
     let mut configs = alteration::altered(&topic.configs, alteration, &topic_rules(&current))?;
+    views::refuse_view_settings(name, &configs)?;
     super::restore_holds::carry_over_hold(&topic.configs, alteration, &mut configs);
     replication::check_caching(image, &configs)?;
     conditions::check(name, &configs)?;
@@ -641,7 +649,10 @@ fn check_validation(topic: &str, configs: &ConfigMap) -> Result<(), Refusal> {
     Ok(())
 }
 
-fn existing_topic<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
+pub(crate) fn existing_topic<'a>(image: &'a Image, name: &str) -> Result<&'a Topic, Refusal> {
+    if image.view(name).is_some() {
+        return Err(views::is_a_view(name));
+    }
     image.topic(name).map(AsRef::as_ref).ok_or_else(|| {
         // The name may be invalid, so it is shortened and escaped.
         let shown: String = name.chars().take(topic_name::NAME_BYTES_MAX).collect();

@@ -36,6 +36,7 @@ use crate::tables::tier_folders;
 use crate::tables::tier_heads;
 use crate::tables::tombstone_limits;
 use crate::tables::users;
+use crate::tables::views;
 
 crate::command::commands! {
     10 => core_moves::AdvanceCoreMove since 2;
@@ -76,6 +77,8 @@ crate::command::commands! {
     120 => tier_heads::ChangeTierHeads since 4;
     121 => tier_folders::ForgetTierFolder since 4;
     140 => metric_subscriptions::AlterSubscription since 5;
+    160 => views::CreateView since 6;
+    161 => views::AlterView since 6;
     #[cfg(test)]
     65_535 => tests::WriteNote since 6;
 }

@@ -39,6 +39,9 @@ pub enum DeadLetterRefusal {
         /// The prefix.
         prefix: String,
     },
+    /// This name belongs to a view.
+    #[error("{0} is a view, which takes no records; choose another topic")]
+    View(String),
     /// This topic is compacted.
     #[error(
         "{0} is compacted, so it would refuse letters without a key and drop others; set cleanup.policy=delete on it"
@@ -95,6 +98,7 @@ impl Image {
                 Ok(DeadLetterTarget::Existing(Rc::clone(topic)))
             }
             Some(_) => Err(DeadLetterRefusal::NotEnabled(name.to_owned())),
+            None if self.view(&stored).is_some() => Err(DeadLetterRefusal::View(name.to_owned())),
             None if settings.dead_letter_auto_create => Ok(DeadLetterTarget::Missing(stored)),
             None => Err(DeadLetterRefusal::Missing(name.to_owned())),
         }

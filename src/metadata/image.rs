@@ -15,7 +15,8 @@ use super::majority::PlacedSlack;
 use super::node::{Member, NodeId, Registration};
 use super::reassignments::Reassignment;
 use super::record::RecordError;
-use super::tables::{GroupConfigs, Tables};
+use super::tables::{AnyEdit, GroupConfigs, Tables};
+use super::topic_views::ViewIndex;
 use super::versions::FIRST_VERSION;
 use super::{racks, snapshot, topic_name};
 
@@ -176,6 +177,7 @@ pub struct Image {
     deleted_topics: BTreeSet<TopicId>,
     broker_configs: BTreeMap<ConfigScope, ConfigMap>,
     tables: Tables,
+    views: ViewIndex,
     next_producer_id: i64,
     partition_count: usize,
     /// The partitions that move to other nodes.
@@ -383,6 +385,11 @@ impl Image {
         &self.tables
     }
 
+    /// The views, by name and by id.
+    pub(super) fn view_index(&self) -> &ViewIndex {
+        &self.views
+    }
+
     /// The first unused producer id.
     pub fn next_producer_id(&self) -> i64 {
         self.next_producer_id
@@ -531,6 +538,7 @@ impl Image {
             {
                 Err("a node is removed that has partitions")
             }
+            Change::Record(AnyEdit::ViewDefinition(edit)) => self.views.check(edit),
             _ => Ok(()),
         }
     }
@@ -573,7 +581,12 @@ impl Image {
                 let edit = GroupConfigs::set(group, configs.clone());
                 self.tables.absorb(&edit.into());
             }
-            Change::Record(edit) => self.tables.absorb(edit),
+            Change::Record(edit) => {
+                if let AnyEdit::ViewDefinition(edit) = edit {
+                    self.views.absorb(edit);
+                }
+                self.tables.absorb(edit);
+            }
             Change::DeletedTopicsSet { ids } => self.deleted_topics = ids.iter().copied().collect(),
             Change::ProducerIdsAllocated { first, count } => {
                 assert!(

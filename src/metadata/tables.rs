@@ -37,6 +37,7 @@ pub mod tier_heads;
 pub mod tombstone_limits;
 pub mod unclean_elections;
 pub mod users;
+pub mod views;
 pub mod wanted_replicas;
 
 crate::table::tables! {
@@ -74,6 +75,7 @@ crate::table::tables! {
     220 => tier_folders::TierFolder since 4 as Nodes;
     221 => tier_heads::TierHead since 4 as Nodes;
     240 => metric_subscriptions::MetricSubscription since 5 as MetricSubscriptions;
+    260 => views::ViewDefinition since 6 as Views;
     #[cfg(test)]
     65_535 => tests::Note since 6 as Nodes;
 }

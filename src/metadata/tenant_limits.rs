@@ -48,7 +48,12 @@ fn limit(image: &Image, id: &str, quota: Quota) -> Option<u64> {
     image.tenant(id)?.quotas.limit(quota)
 }
 
-fn check_growth(image: &Image, id: &str, topics: u64, partitions: usize) -> Result<(), Refusal> {
+pub(crate) fn check_growth(
+    image: &Image,
+    id: &str,
+    topics: u64,
+    partitions: usize,
+) -> Result<(), Refusal> {
     for (quota, added) in [
         (Quota::Topics, topics),
         (Quota::Partitions, partitions as u64),
@@ -119,12 +124,12 @@ pub(crate) fn default_retention_ms(
 }
 
 impl Image {
-    /// How many topics a tenant has, and how many partitions.
+    /// How many topics a tenant has, and how many partitions. A view is a topic without partitions.
     pub fn topics_and_partitions_of(&self, id: &str) -> (u64, u64) {
         let mut topics = 0;
         let mut partitions = 0;
         for topic in self.topics_of(id) {
-            topics += 1;
+            topics += 1 + self.views_of(topic.id).count() as u64;
             partitions += topic.partitions.len() as u64;
         }
         (topics, partitions)

@@ -56,6 +56,7 @@ pub mod units;
 pub mod urls;
 pub mod validation;
 pub mod value;
+pub mod views;
 
 pub use config::{Config, DEFAULT_LISTENER, LISTENERS, NodeSettings};
 pub use error::SettingError;

@@ -23,7 +23,7 @@ use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
 use crate::{
     Effect, Scope, Setting, SettingError, caching, conditions, kafka, quorum, restore_hold, shares,
-    validation,
+    validation, views,
 };
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
@@ -60,6 +60,7 @@ const TABLES: &[&[Setting]] = &[
     restore_hold::SETTINGS,
     tiering::SETTINGS,
     shares::SETTINGS,
+    views::SETTINGS,
     kafka::SHOWN,
     kafka::ABSENT,
 ];
@@ -159,6 +160,7 @@ pub fn topics() -> impl ExactSizeIterator<Item = &'static Setting> {
 pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
     let is_ours = |name: &str| {
         validation::is_setting(name)
+            || views::is_setting(name)
             || [
                 APPEND_CONDITIONS,
                 caching::WRITE_CACHING,

@@ -14,6 +14,10 @@ const OWN_DEFAULTS: [(&str, &str); 2] = [
     ("FindCoordinatorResponse", "port"),
 ];
 
+/// A tagged field that Kafka does not have, by our name and by the tag under which the oracle keeps
+/// it. Only its bytes are compared.
+const OWN_TAGGED: [&str; 2] = ["viewof", "10000"];
+
 /// Samples of each version; two more are made full.
 const SAMPLES: u64 = 30;
 
@@ -69,8 +73,8 @@ fn fields(debug: &str) -> Vec<(String, String)> {
             .map_or(0, |at| at + 1);
         // `enable2_pc` or `enable_2_pc`: no matter.
         let name = before[start..].replace('_', "");
-        // Kept by the oracle, skipped by us; none is in these messages.
-        if name != "unknowntaggedfields" {
+        // Unknown fields are kept by the oracle, and skipped by us.
+        if name != "unknowntaggedfields" && !OWN_TAGGED.contains(&&*name) {
             found.push((name, value(&debug[place + 2..])));
         }
     }

@@ -9,9 +9,9 @@ use std::time::Duration;
 use rustc_hash::FxHashMap;
 use streambus_broker_shard::asks::{Coordinate, CoordinatorRequest};
 use streambus_broker_shard::remote_asks::{AboutMember, CutFindings, CutStep, SessionAdvice};
-use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard};
-use streambus_metadata::tables::GroupConfigs;
-use streambus_metadata::{Change, Delta, NodeView, Topic};
+use streambus_broker_shard::{AnswerFuture, DeletedName, LeaderLog, LeadershipObserver, Shard};
+use streambus_metadata::tables::{GroupConfigs, ViewDefinition};
+use streambus_metadata::{Change, Delta, NodeView};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, ProducerEpoch, ProducerId};
@@ -422,7 +422,7 @@ impl LeadershipObserver for GroupCoordinator {
             .step(&self.runtimes_in_order(), metrics);
     }
 
-    fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
+    fn absorbed(&self, delta: &Delta, deleted: &[DeletedName]) {
         let concerns = |change: &Change| {
             matches!(
                 change,
@@ -431,6 +431,7 @@ impl LeadershipObserver for GroupCoordinator {
                     | Change::PartitionsAdded { .. }
                     | Change::BrokerConfigsSet { .. }
             ) || GroupConfigs::changed_by(change).is_some()
+                || change.edit::<ViewDefinition>().is_some()
         };
         let has_moved = self.shard.image(|image| image.racks_have_changed());
         if !has_moved && !delta.changes.iter().any(concerns) {
@@ -462,16 +463,21 @@ impl LeadershipObserver for GroupCoordinator {
     }
 }
 
-/// The topics that the delta which was just absorbed has created, or given partitions or other
-/// racks.
+/// The topics and views that the delta which was just absorbed has created, or given partitions or
+/// other racks.
 fn changed_topics(image: &NodeView, delta: &Delta) -> BTreeSet<Rc<str>> {
     let ids = delta.changes.iter().filter_map(|change| match change {
         Change::TopicCreated { id, .. } | Change::PartitionsAdded { id, .. } => Some(*id),
         Change::PartitionChanged { id, .. } if image.racks_have_changed() => Some(*id),
         _ => None,
     });
-    let topics = ids.filter_map(|id| image.topic_by_id(id));
-    topics.map(|topic| Rc::clone(&topic.name)).collect()
+    let topics: BTreeSet<_> = ids.collect();
+    let of_topics = topics.iter().flat_map(|id| image.views_of(*id));
+    let edited = delta.edits::<ViewDefinition>().map(|edit| edit.key.1);
+    let views = of_topics.map(|view| view.id).chain(edited);
+    let ids = topics.iter().copied().chain(views);
+    let found = ids.filter_map(|id| image.topic_or_view_by_id(id));
+    found.map(|one| Rc::clone(one.name())).collect()
 }
 
 /// The groups of one partition, with what they need to know from the rest of the core.

@@ -144,7 +144,8 @@ fn existing<'a>(
                 .as_ref()
                 .is_none_or(|(name, _)| **name != *position.topic)
             {
-                let id = image.topic(position.topic)?.id;
+                // The lag in a view counts the offsets of its base.
+                let id = image.topic_or_view(position.topic)?.base.id;
                 topic = Some((position.topic.into(), id));
             }
             let (name, id) = topic.as_ref()?;
@@ -164,9 +165,13 @@ fn existing<'a>(
 /// The other partitions of the same topics, at their starts.
 fn without_commit(committed: &[GroupOffset], image: &CoreImage) -> Vec<GroupOffset> {
     let mut others = Vec::new();
-    for of_topic in committed.chunk_by(|one, next| one.key.topic == next.key.topic) {
+    for of_topic in committed.chunk_by(|one, next| one.topic == next.topic) {
         let GroupOffset { topic, key, .. } = &of_topic[0];
-        let count = image.with(|image| image.topic(topic).map_or(0, |it| it.partitions.len()));
+        let count = image.with(|image| {
+            image
+                .topic_by_id(key.topic)
+                .map_or(0, |it| it.partitions.len())
+        });
         if of_topic.len() < count {
             let known: BTreeSet<_> = of_topic.iter().map(|one| one.key.index).collect();
             let indexes = (0..).take(count).filter(|index| !known.contains(index));

@@ -7,14 +7,14 @@ use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant::{joined, marked_prefix, split_marked};
 use streambus_rules::groups::{Topic, Topics};
 
-use streambus_metadata::Image;
+use streambus_metadata::{Image, TopicOrView};
 
 /// The topic that stores groups and committed offsets.
 pub const OFFSETS_TOPIC: &str = InternalTopic::OFFSETS.name();
 /// The topic that stores transactions.
 pub const TRANSACTIONS_TOPIC: &str = InternalTopic::TRANSACTIONS.name();
 
-/// The topics of an image that belong to one tenant, by the names that it knows.
+/// The topics and views of an image that belong to one tenant, by the names that it knows.
 pub(super) struct ImageTopics<'a>(&'a Image, Option<&'a str>);
 
 impl<'a> ImageTopics<'a> {
@@ -27,8 +27,8 @@ impl<'a> ImageTopics<'a> {
         self.1.map_or(name.into(), |id| joined(id, name).into())
     }
 
-    fn own<'t>(&self, topic: &'t streambus_metadata::Topic) -> Option<Topic<'t>> {
-        (topic.tenant() == self.1).then(|| seen(topic))
+    fn own<'t>(&self, topic: TopicOrView<'t>) -> Option<Topic<'t>> {
+        (topic.base.tenant() == self.1).then(|| seen(topic))
     }
 }
 
@@ -38,17 +38,23 @@ impl Topics for ImageTopics<'_> {
     }
 
     fn by_name(&self, name: &str) -> Option<Topic<'_>> {
-        self.own(self.0.topic(&self.stored(name))?)
+        self.own(self.0.topic_or_view(&self.stored(name))?)
+    }
+
+    fn shareable(&self, name: &str) -> Option<Topic<'_>> {
+        self.own(self.0.topic(&self.stored(name))?.into())
     }
 
     fn by_id(&self, id: TopicId) -> Option<Topic<'_>> {
-        self.own(self.0.topic_by_id(id)?)
+        self.own(self.0.topic_or_view_by_id(id)?)
     }
 
     fn names_after<'a>(&'a self, name: &str) -> Box<dyn Iterator<Item = &'a str> + 'a> {
-        let behind = self.0.topics_after(&self.stored(name));
+        let stored = self.stored(name);
+        let mut behind = self.0.topics_and_views_from(&stored).peekable();
+        behind.next_if(|topic| **topic.name() == *stored);
         // A tenant's topics follow each other, and those of the default tenant lie around them.
-        let near = behind.take_while(|topic| self.1.is_none() || topic.tenant() == self.1);
+        let near = behind.take_while(|topic| self.1.is_none() || topic.base.tenant() == self.1);
         Box::new(near.filter_map(|topic| Some(self.own(topic)?.name)))
     }
 
@@ -65,16 +71,12 @@ impl Topics for ImageTopics<'_> {
     }
 
     fn leader_epoch(&self, topic: TopicId, partition: i32) -> Option<LeaderEpoch> {
-        Some(
-            self.0
-                .topic_by_id(topic)?
-                .partition(partition)?
-                .leader_epoch,
-        )
+        let base = self.0.topic_or_view_by_id(topic)?.base;
+        Some(base.partition(partition)?.leader_epoch)
     }
 
     fn racks(&self, topic: TopicId, partition: u32, each: &mut dyn FnMut(&str)) {
-        let topic = self.0.topic_by_id(topic);
+        let topic = self.0.topic_or_view_by_id(topic).map(|found| found.base);
         let place = topic.and_then(|topic| topic.partitions.get(partition as usize));
         let copies = place.into_iter().flat_map(|place| &place.replicas);
         copies
@@ -83,12 +85,12 @@ impl Topics for ImageTopics<'_> {
     }
 }
 
-fn seen(topic: &streambus_metadata::Topic) -> Topic<'_> {
+fn seen(topic: TopicOrView<'_>) -> Topic<'_> {
     Topic {
-        id: topic.id,
+        id: topic.id(),
         name: topic.own_name(),
-        partitions: topic.partition_count().unsigned_abs(),
-        racks_hash: topic.racks_hash,
+        partitions: topic.base.partition_count().unsigned_abs(),
+        racks_hash: topic.base.racks_hash,
     }
 }
 

@@ -18,8 +18,10 @@ use streambus_broker_shard::asks::{
 };
 use streambus_broker_shard::remote::Markers;
 use streambus_broker_shard::remote_asks::{CutFindings, CutStep};
-use streambus_broker_shard::{AnswerFuture, LeaderLog, LeadershipObserver, Shard, gauge, remote};
-use streambus_metadata::{Change, Command, Delta, Image, Topic};
+use streambus_broker_shard::{
+    AnswerFuture, DeletedName, LeaderLog, LeadershipObserver, Shard, gauge, remote,
+};
+use streambus_metadata::{Change, Command, Delta, Image};
 use streambus_planted as planted;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{Offset, ProducerId};
@@ -347,7 +349,7 @@ impl LeadershipObserver for TransactionCoordinator {
         metrics.transactions_open.set(gauge(open as u64));
     }
 
-    fn absorbed(&self, delta: &Delta, _deleted: &[Rc<Topic>]) {
+    fn absorbed(&self, delta: &Delta, _deleted: &[DeletedName]) {
         let is_set = |change: &Change| matches!(change, Change::BrokerConfigsSet { .. });
         if !delta.changes.iter().any(is_set) {
             return;

@@ -1,5 +1,7 @@
 //! `DescribeConfigs`, `AlterConfigs`, `IncrementalAlterConfigs`, `ListConfigResources`.
 
+pub(super) mod views;
+
 use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::rc::Rc;
@@ -45,6 +47,7 @@ use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
 use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, WANTED_REPLICAS};
 use streambus_settings::value::Kind;
+use streambus_settings::views::OWNER_MAY_READ;
 use streambus_settings::{Setting, table};
 
 use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
@@ -145,30 +148,10 @@ fn describe(
     )?;
     match resource.resource_type {
         TOPIC => {
-            let topic = call
-                .resolve(Operation::DescribeConfigs, name)
-                .map_err(|code| {
-                    let missing = || format!("The topic '{}' does not exist.", shown(name));
-                    let invalid = topic_name::check(name).err();
-                    Refusal::new(code, invalid.map_or_else(missing, |why| why.to_string()))
-                })?;
-            let settings = table::of_topic(&topic.configs);
-            let mut entries = own_entries(cluster, settings, &topic.configs, asked, with);
-            let safe_defaults = cluster.safe_defaults(&topic);
-            for entry in &mut entries {
-                if let Some(value) = safe_defaults.get(&*entry.name) {
-                    show_safe_default(entry, value, with);
-                }
-                show_hold_as_default(entry);
-            }
             let keys = resource.configuration_keys.as_ref();
-            // Only a request that names them gets them, because tools copy all settings of a topic.
-            if keys.is_some_and(|keys| !keys.is_empty()) {
-                let is_for_tenant = call.conn.principal.tenant().is_some();
-                let facts = topic_facts(cluster, &topic, is_for_tenant).into_iter();
-                entries.extend(facts.filter(|entry| asked(&entry.name)));
-            }
-            Ok(entries)
+            // Tools copy all settings of a topic, so only a request that names facts gets them.
+            let with_facts = keys.is_some_and(|keys| !keys.is_empty());
+            topic_entries(cluster, call, name, asked, with, with_facts)
         }
         BROKER => {
             let listener = call.config().listeners.get(call.conn.view.listener());
@@ -207,6 +190,57 @@ fn describe(
         }
         other => Err(unexpected_type(other)),
     }
+}
+
+/// The requested settings of a topic or a view.
+fn topic_entries(
+    cluster: ClusterFacts<'_>,
+    call: &Call<impl Host>,
+    name: &str,
+    asked: &dyn Fn(&str) -> bool,
+    with: Details,
+    with_facts: bool,
+) -> Result<Vec<DescribeConfigsResourceResult<'static>>, Refusal> {
+    let found = call.resolve_with_views(Operation::DescribeConfigs, name);
+    let found = found.map_err(|code| {
+        let missing = || format!("The topic '{}' does not exist.", shown(name));
+        let invalid = topic_name::check(name).err();
+        Refusal::new(code, invalid.map_or_else(missing, |why| why.to_string()))
+    })?;
+    let topic = found.base();
+    let mut entries = match found.view() {
+        None => stored_topic_entries(cluster, topic, asked, with),
+        Some(view) => views::entries(cluster, view, topic, asked, with),
+    };
+    if with_facts {
+        let facts = if found.view().is_some() {
+            let may_read = call.owner_may_read(&found).to_string();
+            vec![fact(OWNER_MAY_READ, Kind::Boolean, may_read)]
+        } else {
+            topic_facts(cluster, topic, call.conn.principal.tenant().is_some())
+        };
+        entries.extend(facts.into_iter().filter(|entry| asked(&entry.name)));
+    }
+    Ok(entries)
+}
+
+/// The requested settings of a topic that is no view.
+fn stored_topic_entries(
+    cluster: ClusterFacts<'_>,
+    topic: &Topic,
+    asked: &dyn Fn(&str) -> bool,
+    with: Details,
+) -> Vec<DescribeConfigsResourceResult<'static>> {
+    let settings = table::of_topic(&topic.configs);
+    let mut entries = own_entries(cluster, settings, &topic.configs, asked, with);
+    let safe_defaults = cluster.safe_defaults(topic);
+    for entry in &mut entries {
+        if let Some(value) = safe_defaults.get(&*entry.name) {
+            show_safe_default(entry, value, with);
+        }
+        show_hold_as_default(entry);
+    }
+    entries
 }
 
 /// Checks the right to a resource before anything else of it.
@@ -461,27 +495,31 @@ fn topic_facts(
     topic: &Topic,
     is_for_tenant: bool,
 ) -> Vec<DescribeConfigsResourceResult<'static>> {
-    let entry = |name: &'static str, kind: Kind, value: String| DescribeConfigsResourceResult {
-        name: name.into(),
-        value: Some(value.into()),
-        read_only: true,
-        config_source: ConfigSource::Topic.code(),
-        config_type: kind.code(),
-        ..DescribeConfigsResourceResult::default()
-    };
     let mut facts = Vec::new();
     if let Some(factor) = cluster.wanted_replicas(topic) {
-        facts.push(entry(WANTED_REPLICAS, Kind::Int, factor.to_string()));
+        facts.push(fact(WANTED_REPLICAS, Kind::Int, factor.to_string()));
     }
     if let Some((count, mut reason)) = cluster.unbuffered_replicas(topic) {
         if is_for_tenant {
             // The reason names paths of the server.
             "a node has no crash buffer; ask the cluster's operator".clone_into(&mut reason);
         }
-        facts.push(entry(UNBUFFERED_REPLICAS, Kind::Int, count.to_string()));
-        facts.push(entry(UNBUFFERED_REASON, Kind::String, reason));
+        facts.push(fact(UNBUFFERED_REPLICAS, Kind::Int, count.to_string()));
+        facts.push(fact(UNBUFFERED_REASON, Kind::String, reason));
     }
     facts
+}
+
+/// A read-only entry of a topic that is no setting.
+fn fact(name: &'static str, kind: Kind, value: String) -> DescribeConfigsResourceResult<'static> {
+    DescribeConfigsResourceResult {
+        name: name.into(),
+        value: Some(value.into()),
+        read_only: true,
+        config_source: ConfigSource::Topic.code(),
+        config_type: kind.code(),
+        ..DescribeConfigsResourceResult::default()
+    }
 }
 
 fn logger_entry(log_level: &str) -> DescribeConfigsResourceResult<'static> {
@@ -700,8 +738,8 @@ pub(crate) async fn list_config_resources(
     // The response lists each type once, in this order, whatever the order of the request.
     for resource_type in ALL.into_iter().filter(|known| asked.contains(known)) {
         let names: Vec<Rc<str>> = match resource_type {
-            TOPIC => { call.topics().into_iter() }
-                .map(|topic| call.name_of(&topic).into())
+            TOPIC => { call.topics_and_views().into_iter() }
+                .map(|topic| call.resolved_name(&topic).into())
                 .collect(),
             BROKER | BROKER_LOGGER if call.conn.tenant.is_none() => call
                 .routing(|routing| routing.brokers())

@@ -7,10 +7,11 @@ use std::rc::Rc;
 
 use streambus_broker_kafka::access::{Operation, ResourceName};
 use streambus_broker_kafka::call::Call;
+use streambus_broker_kafka::call::views::Resolved;
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::{NO_BROKER, Routing};
-use streambus_metadata::{Command, Layout, PartitionPlace, Topic, topic_name};
+use streambus_metadata::{Command, Layout, PartitionPlace, topic_name};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, TopicId};
 use streambus_proto::messages::metadata_request::MetadataRequest;
@@ -60,7 +61,7 @@ pub(super) async fn metadata(
     };
     match asked {
         None => {
-            for topic in call.topics() {
+            for topic in call.topics_and_views() {
                 let topic = describe_topic(call, &answer.room, &topic).await?;
                 answer.push(topic).await?;
             }
@@ -150,7 +151,7 @@ async fn one(
     may_create: bool,
 ) -> Result<MetadataResponseTopic<'static>, CloseReason> {
     Ok(match asked {
-        RequestedTopic::Id(id) => match call.resolve(Operation::Describe, *id) {
+        RequestedTopic::Id(id) => match call.resolve_with_views(Operation::Describe, *id) {
             Ok(topic) => describe_topic(call, room, &topic).await?,
             Err(code) => MetadataResponseTopic {
                 error_code: unless_outdated(call, code).into(),
@@ -182,9 +183,9 @@ fn unless_outdated(call: &Call, code: ErrorCode) -> ErrorCode {
 }
 
 /// Finds a topic by name, and creates it if it does not exist.
-async fn named(call: &Call, name: &str, may_create: bool) -> Result<Rc<Topic>, ErrorCode> {
+async fn named(call: &Call, name: &str, may_create: bool) -> Result<Resolved, ErrorCode> {
     let find = || {
-        call.resolve(Operation::Describe, name)
+        call.resolve_with_views(Operation::Describe, name)
             .map_err(|code| unless_outdated(call, code))
     };
     match find() {
@@ -225,21 +226,25 @@ async fn create(call: &Call, name: &str) -> Result<(), ErrorCode> {
     }
 }
 
-/// A topic as clients of this listener see it.
+/// A topic or a view as clients of this listener see it.
 async fn describe_topic(
     call: &Call,
     room: &ResponseRoom<'_>,
-    topic: &Topic,
+    found: &Resolved,
 ) -> Result<MetadataResponseTopic<'static>, CloseReason> {
-    room.take(topic.name.len() + ENTRY_BYTES * (1 + topic.partitions.len()))?;
+    let topic = found.base();
+    let view_of = found.view().map(|_| topic.own_name());
+    let name_bytes = found.stored_name().len() + view_of.map_or(0, str::len);
+    room.take(name_bytes + ENTRY_BYTES * (1 + topic.partitions.len()))?;
     let places = (0_i32..).zip(&topic.partitions);
     let partitions = places
         .map(|(index, place)| call.routing(|routing| describe_partition(routing, index, place)));
     let encoding = (call.version, MetadataResponse::FLEXIBLE_FROM);
     Ok(MetadataResponseTopic {
         partitions: Steps::default().array(encoding, partitions).await?,
-        name: Some(call.name_of(topic).to_owned().into()),
-        topic_id: topic.id,
+        name: Some(call.resolved_name(found).to_owned().into()),
+        topic_id: found.id(),
+        view_of: view_of.map(|name| name.to_owned().into()),
         is_internal: topic.is_internal(),
         ..MetadataResponseTopic::default()
     })

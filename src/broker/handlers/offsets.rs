@@ -18,7 +18,7 @@ use streambus_rules::partition::producers::ProducerView;
 
 use serde_json::json;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_proto::messages::Message;
 use streambus_proto::messages::delete_records_request::DeleteRecordsRequest;
 use streambus_proto::messages::delete_records_response::{
@@ -55,6 +55,9 @@ enum RepeatPolicy {
     Refused,
 }
 
+/// Partitions by the ids that the client knows, because a request may name a view and its base.
+type NamedPartitions = FxHashSet<(TopicId, i32)>;
+
 /// The topics of a request, flattened: each topic is followed by its partitions.
 enum Entry {
     Topic(String),
@@ -70,7 +73,7 @@ struct ResponseBuilder<'c, T, F, P, R> {
     flexible_from: i16,
     repeated: RepeatPolicy,
     /// The partitions seen so far. If repeated partitions are refused, only the repeated ones.
-    seen: FxHashSet<PartitionKey>,
+    seen: NamedPartitions,
     entries: Vec<Entry>,
     items: Vec<T>,
     steps: Steps,
@@ -132,18 +135,19 @@ where
         ask: impl AsyncFn(Vec<T>) -> Vec<Result<F, ErrorCode>>,
     ) -> Result<(), ResponseError> {
         self.steps.next().await;
-        let found = self.call.resolve(self.operation, name);
+        // The row of the API decides whether this finds a view. No result here has a record.
+        let found = self.call.resolve_with_views(self.operation, name);
         self.begin(Entry::Topic(name.to_owned()), &ask).await?;
         for (index, asked) in partitions {
             self.steps.next().await;
             let key = match &found {
-                Ok(topic) => resolve::partition(topic, index),
+                Ok(topic) => resolve::partition(topic.base(), index).map(|key| (topic.id(), key)),
                 Err(code) => Err(*code),
             };
             let place = match key {
-                Ok(key) => match self.repeated {
-                    RepeatPolicy::AnsweredOnce if !self.seen.insert(key) => continue,
-                    RepeatPolicy::Refused if self.seen.contains(&key) => {
+                Ok((named, key)) => match self.repeated {
+                    RepeatPolicy::AnsweredOnce if !self.seen.insert((named, index)) => continue,
+                    RepeatPolicy::Refused if self.seen.contains(&(named, index)) => {
                         Err(ErrorCode::InvalidRequest)
                     }
                     _ if self.found_bytes >= self.found_bytes_max => Err(ErrorCode::InvalidRequest),
@@ -226,22 +230,21 @@ where
 }
 
 /// The partitions that a request names more than once.
-async fn repeated(call: &Call, request: &ListOffsetsRequest<'_>) -> FxHashSet<PartitionKey> {
+async fn repeated(call: &Call, request: &ListOffsetsRequest<'_>) -> NamedPartitions {
     let mut seen = FxHashSet::default();
     let mut repeated = FxHashSet::default();
     let mut steps = Steps::default();
     for topic in &request.topics {
         steps.next().await;
-        let Ok(found) = call.resolve(Operation::FindOffsets, &*topic.name) else {
+        let Ok(found) = call.resolve_with_views(Operation::FindOffsets, &*topic.name) else {
             continue;
         };
         for partition in &topic.partitions {
             steps.next().await;
-            let key = resolve::partition(&found, partition.partition_index);
-            if let Ok(key) = key
-                && !seen.insert(key)
-            {
-                repeated.insert(key);
+            let index = partition.partition_index;
+            let named = (found.id(), index);
+            if found.base().partition(index).is_some() && !seen.insert(named) {
+                repeated.insert(named);
             }
         }
     }

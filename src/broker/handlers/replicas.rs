@@ -13,6 +13,7 @@ use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::listener::ClusterView;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_metadata::commands::MoveToDisk;
+use streambus_metadata::tables::views::is_a_view;
 use streambus_metadata::{
     Change, Command, Election, PartitionPlace, Reassignment, Refusal, Replica, Topic,
 };
@@ -161,6 +162,9 @@ async fn elect(
     election: Election,
 ) -> Result<Option<String>, Refusal> {
     let found = call.resolve(Operation::Alter, topic).map_err(|code| {
+        if call.is_view(topic) {
+            return is_a_view(topic);
+        }
         let message = format!("No such topic as {}", shown(topic));
         Refusal::new(code, message)
     })?;
@@ -352,6 +356,9 @@ async fn reassign(
 ) -> Result<(), Refusal> {
     let index = asked.partition_index;
     let found = call.resolve(Operation::Alter, topic).map_err(|code| {
+        if call.is_view(topic) {
+            return is_a_view(topic);
+        }
         let message = format!("Unable to find a topic named {}.", shown(topic));
         Refusal::new(code, message)
     })?;

@@ -10,6 +10,7 @@
 use streambus_broker_kafka::access::Needs::{
     Cluster, ClusterEither, Login, Nothing, Resources, ResourcesOr,
 };
+use streambus_broker_kafka::access::OnViews;
 use streambus_broker_kafka::access::Operation::{
     Alter, AlterConfigs, ClusterAction, Create, Delete, Describe, DescribeConfigs,
 };
@@ -92,13 +93,14 @@ macro_rules! respond {
 
 /// Builds the table.
 macro_rules! table {
-    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $how:ident $handler:path $(=> $describe:ident)?;)*) => {
+    ($($api:ident $first:literal-$last:literal $entry_bytes:ident $pays:ident [$needs:expr] $on_views:ident $how:ident $handler:path $(=> $describe:ident)?;)*) => {
         &[$(Row {
             api: ApiKey::$api,
             first: $first,
             last: $last,
             entry_bytes: $entry_bytes,
             needs: $needs,
+            on_views: OnViews::$on_views,
             pays: Pays::$pays,
             handler: handler!($how $pays [$needs] $handler $(=> $describe)?),
         }),*]
@@ -106,116 +108,116 @@ macro_rules! table {
 }
 
 /// One row per API: its versions, the memory of an entry, what it pays to quotas, what a client
-/// needs for it, when it is handled, and its handler. After `=>` comes the function of
-/// [`attributes`] that describes its span.
+/// needs for it, what it does with a view, when it is handled, and its handler. After `=>` comes
+/// the function of [`attributes`] that describes its span.
 ///
 /// Produce is announced from version 0, although versions below 3 are refused (KAFKA-18659):
 /// librdkafka disables features if the range starts later.
 pub(crate) const TABLE: &[Row] = table! {
-    Produce                      0-13  BATCH    Writes  [Resources]                   Produce api::produce::produce;
-    Fetch                        4-18  READ     Reads   [Resources]                   Fetch  api::fetch::fetch;
-    ListOffsets                  1-11  PLACE    Request [Resources]                   InTurn offsets::list_offsets;
-    Metadata                     0-13  NAMED    Request [Resources]                   InTurn metadata::metadata;
-    OffsetCommit                 2-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_commit => offset_commit;
-    OffsetFetch                  1-10  NAMED    Request [Resources]                   InTurn group_offsets::offset_fetch => offset_fetch;
-    FindCoordinator              0-6   STRUCTS  Request [Resources]                   InTurn coordinators::find_coordinator => find_coordinator;
-    JoinGroup                    0-9   STRUCTS  Request [Resources]                   InTurn groups::join_group => join_group;
-    Heartbeat                    0-4   STRUCTS  Request [Resources]                   InTurn groups::heartbeat => heartbeat;
-    LeaveGroup                   0-5   MEMBER   Request [Resources]                   InTurn groups::leave_group => leave_group;
-    SyncGroup                    0-5   STRUCTS  Request [Resources]                   InTurn groups::sync_group => sync_group;
-    DescribeGroups               0-6   STRUCTS  Request [Resources]                   InTurn groups::describe_groups;
-    ListGroups                   0-5   STRUCTS  Request [ResourcesOr(Describe)]       InTurn groups::list_groups;
-    SaslHandshake                0-1   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_handshake;
-    ApiVersions                  0-5   STRUCTS  Free    [Nothing]                     AtOnce api_versions;
-    CreateTopics                 2-7   STRUCTS  Request [ResourcesOr(Create)]         InTurn topics::create_topics;
-    DeleteTopics                 1-6   NAMED    Request [ResourcesOr(Delete)]         InTurn topics::delete_topics;
-    DeleteRecords                0-2   PLACE    Request [Resources]                   InTurn offsets::delete_records;
-    InitProducerId               0-5   STRUCTS  Request [Resources]                   InTurn transactions::init_producer_id => init_producer_id;
-    OffsetForLeaderEpoch         2-4   PLACE    Request [ResourcesOr(ClusterAction)]  InTurn offsets::offset_for_leader_epoch;
-    AddPartitionsToTxn           0-5   BATCH    Request [Resources]                   InTurn transactions::add_partitions_to_txn => add_partitions;
-    AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   InTurn transactions::add_offsets_to_txn => add_offsets;
-    EndTxn                       0-5   STRUCTS  Request [Resources]                   InTurn transactions::end_txn => end_txn;
-    WriteTxnMarkers              1-2   STRUCTS  Request [ClusterEither(Alter, ClusterAction)] InTurn transactions::write_txn_markers;
-    TxnOffsetCommit              0-6   STRUCTS  Request [Resources]                   InTurn transactions::txn_offset_commit => txn_offset_commit;
-    DescribeAcls                 1-3   STRUCTS  Request [Cluster(Describe)]           InTurn acls::describe_acls;
-    CreateAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::create_acls;
-    DeleteAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              InTurn acls::delete_acls;
-    DescribeConfigs              1-4   NAMED    Request [Resources]                   InTurn configs::describe_configs;
-    AlterConfigs                 0-2   STRUCTS  Request [Resources]                   InTurn configs::alter_configs;
-    AlterReplicaLogDirs          1-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::alter_replica_log_dirs;
-    DescribeLogDirs              1-5   STRUCTS  Request [Cluster(Describe)]           InTurn log_dirs::describe_log_dirs;
-    SaslAuthenticate             0-2   STRUCTS  Free    [Nothing]                     AtOnce sasl::sasl_authenticate;
-    CreatePartitions             0-3   STRUCTS  Request [Resources]                   InTurn topics::create_partitions;
-    CreateDelegationToken        1-3   STRUCTS  Request [Resources]                   InTurn super::delegation::create;
-    RenewDelegationToken         1-2   STRUCTS  Request [Login]                       InTurn super::delegation::renew;
-    ExpireDelegationToken        1-2   STRUCTS  Request [Login]                       InTurn super::delegation::expire;
-    DescribeDelegationToken      1-3   STRUCTS  Request [Resources]                   InTurn super::delegation::describe;
-    DeleteGroups                 0-3   STRUCTS  Request [Resources]                   InTurn groups::delete_groups;
-    ElectLeaders                 0-2   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::elect_leaders;
-    IncrementalAlterConfigs      0-1   STRUCTS  Request [Resources]                   InTurn configs::incremental_alter_configs;
-    AlterPartitionReassignments  0-1   STRUCTS  Request [Cluster(Alter)]              InTurn replicas::alter_partition_reassignments;
-    ListPartitionReassignments   0-0   STRUCTS  Request [Cluster(Describe)]           InTurn replicas::list_partition_reassignments;
-    OffsetDelete                 0-0   STRUCTS  Request [Resources]                   InTurn group_offsets::offset_delete;
-    DescribeClientQuotas         0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn quotas::describe_client_quotas;
-    AlterClientQuotas            0-1   STRUCTS  Request [Cluster(AlterConfigs)]       InTurn quotas::alter_client_quotas;
-    DescribeUserScramCredentials 0-0   NAMED    Request [Cluster(Describe)]           InTurn users::describe_users;
-    AlterUserScramCredentials    0-0   STRUCTS  Request [Cluster(Alter)]              InTurn users::alter_users;
-    DescribeQuorum               0-2   STRUCTS  Request [Cluster(Describe)]           InTurn quorum::describe_quorum;
-    UpdateFeatures               0-2   STRUCTS  Request [Cluster(Alter)]              InTurn features::update_features;
-    DescribeCluster              0-2   STRUCTS  Request [Login]                       InTurn cluster::describe_cluster;
-    DescribeProducers            0-0   PLACE    Request [Resources]                   InTurn offsets::describe_producers;
-    UnregisterBroker             0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::unregister_broker;
-    DescribeTransactions         0-0   STRUCTS  Request [Resources]                   InTurn transactions::describe_transactions;
-    ListTransactions             0-2   STRUCTS  Request [Resources]                   InTurn transactions::list_transactions;
-    ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   InTurn groups::consumer_group_heartbeat => consumer_heartbeat;
-    ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   InTurn groups::consumer_group_describe;
-    GetTelemetrySubscriptions    0-0   STRUCTS  Request [Login]                       InTurn client_metrics::get_subscriptions;
-    PushTelemetry                0-0   STRUCTS  Request [Login]                       InTurn client_metrics::push;
-    ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    InTurn configs::list_config_resources;
-    DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   InTurn topic_partitions::describe_topic_partitions;
-    ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   InTurn share_groups::heartbeat => share_heartbeat;
-    ShareGroupDescribe           1-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe;
-    ShareFetch                   1-2   READ     Reads   [Resources]                   Share  api::share_fetch::serve;
-    ShareAcknowledge             1-2   READ     Request [Resources]                   Share  api::share_fetch::serve;
-    AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::add_raft_voter;
-    RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn quorum::remove_raft_voter;
-    StreamsGroupHeartbeat        0-1   STRUCTS  Request [Resources]                   InTurn super::streams_groups::heartbeat;
-    StreamsGroupDescribe         0-1   STRUCTS  Request [Resources]                   InTurn super::streams_groups::describe;
-    DescribeShareGroupOffsets    0-1   STRUCTS  Request [Resources]                   InTurn share_groups::describe_offsets;
-    AlterShareGroupOffsets       0-0   MEMBER   Request [Resources]                   InTurn share_groups::alter_offsets;
-    DeleteShareGroupOffsets      0-0   MEMBER   Request [Resources]                   InTurn share_groups::delete_offsets;
-    LookupKey                    0-0   PLACE    Reads   [Resources]                   InTurn keys::lookup_key;
-    CheckLogin                   0-0   STRUCTS  Free    [Login]                       InTurn services::check_login;
-    CheckRights                  0-0   STRUCTS  Request [Resources]                   InTurn services::check_rights;
-    PayCall                      0-0   STRUCTS  Free    [Login]                       InTurn services::pay_call;
-    LogEvent                     0-0   STRUCTS  Free    [Login]                       InTurn services::log_event;
-    DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           InTurn services::describe_health;
-    DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           InTurn disks::describe_disks;
-    DescribeTiers                0-0   STRUCTS  Request [Resources]                   InTurn offsets::tiers::describe_tiers;
-    DescribeClients              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn client_metrics::describe_clients;
-    AppendAt                     0-0   STRUCTS  Writes  [Resources]                   InTurn registry::append_at;
-    CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           InTurn registry::catch_up;
-    AuthorizeSubjects            0-0   NAMED    Request [Login]                       InTurn registry::authorize_subjects;
-    LogSubjectChange             0-0   STRUCTS  Request [Login]                       InTurn registry::log_subject_change;
-    DescribeTenants              0-0   STRUCTS  Request [Cluster(Describe)]           InTurn super::tenants::describe_tenants;
-    AlterTenant                  0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::tenants::alter_tenant;
-    DeleteTenant                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::tenants::delete_tenant;
-    DescribeTenantUse            0-0   STRUCTS  Request [Cluster(Describe)]           InTurn quotas::describe_tenant_use;
-    DescribeMirrors              0-0   NAMED    Request [Cluster(Describe)]           InTurn super::mirrors::describe_mirrors;
-    AlterMirrorLink              0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_link;
-    AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              InTurn super::mirrors::alter_mirror_topic;
-    MirrorAppend                 0-1   STRUCTS  Writes  [Cluster(Alter)]              InTurn super::mirrors::mirror_append;
-    SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::mirrors::settle_mirror;
-    TakeCut                      0-0   STRUCTS  Request [Resources]                   InTurn super::cuts::take_cut;
-    PrepareRewind                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::cuts::prepare_rewind;
-    ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::export_credentials;
-    ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              InTurn super::credentials::import_credentials;
-    CallQueries                  0-0   STRUCTS  Request [Login]                       InTurn queries::call_queries;
-    AskService                   0-0   STRUCTS  Request [Cluster(Alter)]              InTurn services::ask_service;
-    ExportShareProgress          0-0   STRUCTS  Request [Resources]                   InTurn share_groups::export_progress;
-    ImportShareProgress          0-0   MEMBER   Request [Resources]                   InTurn share_groups::import_progress;
-    DescribeFormerReplicas       0-0   STRUCTS  Request [Cluster(Describe)]           InTurn cluster::describe_former_replicas;
-    AbandonBroker                0-0   STRUCTS  Request [Cluster(Alter)]              InTurn cluster::abandon_broker;
+    Produce                      0-13  BATCH    Writes  [Resources]                   Refuses Produce api::produce::produce;
+    Fetch                        4-18  READ     Reads   [Resources]                   Filters Fetch  api::fetch::fetch;
+    ListOffsets                  1-11  PLACE    Request [Resources]                   Serves  InTurn offsets::list_offsets;
+    Metadata                     0-13  NAMED    Request [Resources]                   Serves  InTurn metadata::metadata;
+    OffsetCommit                 2-10  NAMED    Request [Resources]                   Serves  InTurn group_offsets::offset_commit => offset_commit;
+    OffsetFetch                  1-10  NAMED    Request [Resources]                   Serves  InTurn group_offsets::offset_fetch => offset_fetch;
+    FindCoordinator              0-6   STRUCTS  Request [Resources]                   NoTopic InTurn coordinators::find_coordinator => find_coordinator;
+    JoinGroup                    0-9   STRUCTS  Request [Resources]                   NoTopic InTurn groups::join_group => join_group;
+    Heartbeat                    0-4   STRUCTS  Request [Resources]                   NoTopic InTurn groups::heartbeat => heartbeat;
+    LeaveGroup                   0-5   MEMBER   Request [Resources]                   NoTopic InTurn groups::leave_group => leave_group;
+    SyncGroup                    0-5   STRUCTS  Request [Resources]                   NoTopic InTurn groups::sync_group => sync_group;
+    DescribeGroups               0-6   STRUCTS  Request [Resources]                   NoTopic InTurn groups::describe_groups;
+    ListGroups                   0-5   STRUCTS  Request [ResourcesOr(Describe)]       NoTopic InTurn groups::list_groups;
+    SaslHandshake                0-1   STRUCTS  Free    [Nothing]                     NoTopic AtOnce sasl::sasl_handshake;
+    ApiVersions                  0-5   STRUCTS  Free    [Nothing]                     NoTopic AtOnce api_versions;
+    CreateTopics                 2-7   STRUCTS  Request [ResourcesOr(Create)]         Serves  InTurn topics::create_topics;
+    DeleteTopics                 1-6   NAMED    Request [ResourcesOr(Delete)]         Serves  InTurn topics::delete_topics;
+    DeleteRecords                0-2   PLACE    Request [Resources]                   Refuses InTurn offsets::delete_records;
+    InitProducerId               0-5   STRUCTS  Request [Resources]                   NoTopic InTurn transactions::init_producer_id => init_producer_id;
+    OffsetForLeaderEpoch         2-4   PLACE    Request [ResourcesOr(ClusterAction)]  Serves  InTurn offsets::offset_for_leader_epoch;
+    AddPartitionsToTxn           0-5   BATCH    Request [Resources]                   Refuses InTurn transactions::add_partitions_to_txn => add_partitions;
+    AddOffsetsToTxn              0-4   STRUCTS  Request [Resources]                   NoTopic InTurn transactions::add_offsets_to_txn => add_offsets;
+    EndTxn                       0-5   STRUCTS  Request [Resources]                   NoTopic InTurn transactions::end_txn => end_txn;
+    WriteTxnMarkers              1-2   STRUCTS  Request [ClusterEither(Alter, ClusterAction)] Refuses InTurn transactions::write_txn_markers;
+    TxnOffsetCommit              0-6   STRUCTS  Request [Resources]                   Serves  InTurn transactions::txn_offset_commit => txn_offset_commit;
+    DescribeAcls                 1-3   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn acls::describe_acls;
+    CreateAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn acls::create_acls;
+    DeleteAcls                   1-3   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn acls::delete_acls;
+    DescribeConfigs              1-4   NAMED    Request [Resources]                   Serves  InTurn configs::describe_configs;
+    AlterConfigs                 0-2   STRUCTS  Request [Resources]                   Serves  InTurn configs::alter_configs;
+    AlterReplicaLogDirs          1-2   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn replicas::alter_replica_log_dirs;
+    DescribeLogDirs              1-5   STRUCTS  Request [Cluster(Describe)]           Refuses InTurn log_dirs::describe_log_dirs;
+    SaslAuthenticate             0-2   STRUCTS  Free    [Nothing]                     NoTopic AtOnce sasl::sasl_authenticate;
+    CreatePartitions             0-3   STRUCTS  Request [Resources]                   Refuses InTurn topics::create_partitions;
+    CreateDelegationToken        1-3   STRUCTS  Request [Resources]                   NoTopic InTurn super::delegation::create;
+    RenewDelegationToken         1-2   STRUCTS  Request [Login]                       NoTopic InTurn super::delegation::renew;
+    ExpireDelegationToken        1-2   STRUCTS  Request [Login]                       NoTopic InTurn super::delegation::expire;
+    DescribeDelegationToken      1-3   STRUCTS  Request [Resources]                   NoTopic InTurn super::delegation::describe;
+    DeleteGroups                 0-3   STRUCTS  Request [Resources]                   NoTopic InTurn groups::delete_groups;
+    ElectLeaders                 0-2   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn replicas::elect_leaders;
+    IncrementalAlterConfigs      0-1   STRUCTS  Request [Resources]                   Serves  InTurn configs::incremental_alter_configs;
+    AlterPartitionReassignments  0-1   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn replicas::alter_partition_reassignments;
+    ListPartitionReassignments   0-0   STRUCTS  Request [Cluster(Describe)]           Refuses InTurn replicas::list_partition_reassignments;
+    OffsetDelete                 0-0   STRUCTS  Request [Resources]                   Serves  InTurn group_offsets::offset_delete;
+    DescribeClientQuotas         0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    NoTopic InTurn quotas::describe_client_quotas;
+    AlterClientQuotas            0-1   STRUCTS  Request [Cluster(AlterConfigs)]       NoTopic InTurn quotas::alter_client_quotas;
+    DescribeUserScramCredentials 0-0   NAMED    Request [Cluster(Describe)]           NoTopic InTurn users::describe_users;
+    AlterUserScramCredentials    0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn users::alter_users;
+    DescribeQuorum               0-2   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn quorum::describe_quorum;
+    UpdateFeatures               0-2   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn features::update_features;
+    DescribeCluster              0-2   STRUCTS  Request [Login]                       NoTopic InTurn cluster::describe_cluster;
+    DescribeProducers            0-0   PLACE    Request [Resources]                   Refuses InTurn offsets::describe_producers;
+    UnregisterBroker             0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn cluster::unregister_broker;
+    DescribeTransactions         0-0   STRUCTS  Request [Resources]                   NoTopic InTurn transactions::describe_transactions;
+    ListTransactions             0-2   STRUCTS  Request [Resources]                   NoTopic InTurn transactions::list_transactions;
+    ConsumerGroupHeartbeat       0-1   NAMED    Request [Resources]                   Serves  InTurn groups::consumer_group_heartbeat => consumer_heartbeat;
+    ConsumerGroupDescribe        0-1   STRUCTS  Request [Resources]                   Serves  InTurn groups::consumer_group_describe;
+    GetTelemetrySubscriptions    0-0   STRUCTS  Request [Login]                       NoTopic InTurn client_metrics::get_subscriptions;
+    PushTelemetry                0-0   STRUCTS  Request [Login]                       NoTopic InTurn client_metrics::push;
+    ListConfigResources          0-1   STRUCTS  Request [Cluster(DescribeConfigs)]    Serves  InTurn configs::list_config_resources;
+    DescribeTopicPartitions      0-0   STRUCTS  Request [Resources]                   Serves  InTurn topic_partitions::describe_topic_partitions;
+    ShareGroupHeartbeat          1-1   NAMED    Request [Resources]                   Refuses InTurn share_groups::heartbeat => share_heartbeat;
+    ShareGroupDescribe           1-1   STRUCTS  Request [Resources]                   NoTopic InTurn share_groups::describe;
+    ShareFetch                   1-2   READ     Reads   [Resources]                   Refuses Share  api::share_fetch::serve;
+    ShareAcknowledge             1-2   READ     Request [Resources]                   Refuses Share  api::share_fetch::serve;
+    AddRaftVoter                 0-1   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn quorum::add_raft_voter;
+    RemoveRaftVoter              0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn quorum::remove_raft_voter;
+    StreamsGroupHeartbeat        0-1   STRUCTS  Request [Resources]                   Serves  InTurn super::streams_groups::heartbeat;
+    StreamsGroupDescribe         0-1   STRUCTS  Request [Resources]                   Serves  InTurn super::streams_groups::describe;
+    DescribeShareGroupOffsets    0-1   STRUCTS  Request [Resources]                   Refuses InTurn share_groups::describe_offsets;
+    AlterShareGroupOffsets       0-0   MEMBER   Request [Resources]                   Refuses InTurn share_groups::alter_offsets;
+    DeleteShareGroupOffsets      0-0   MEMBER   Request [Resources]                   Refuses InTurn share_groups::delete_offsets;
+    LookupKey                    0-0   PLACE    Reads   [Resources]                   Filters InTurn keys::lookup_key;
+    CheckLogin                   0-0   STRUCTS  Free    [Login]                       NoTopic InTurn services::check_login;
+    CheckRights                  0-0   STRUCTS  Request [Resources]                   NoTopic InTurn services::check_rights;
+    PayCall                      0-0   STRUCTS  Free    [Login]                       NoTopic InTurn services::pay_call;
+    LogEvent                     0-0   STRUCTS  Free    [Login]                       NoTopic InTurn services::log_event;
+    DescribeHealth               0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn services::describe_health;
+    DescribeDisks                0-0   STRUCTS  Request [Cluster(Describe)]           Refuses InTurn disks::describe_disks;
+    DescribeTiers                0-0   STRUCTS  Request [Resources]                   Refuses InTurn offsets::tiers::describe_tiers;
+    DescribeClients              0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn client_metrics::describe_clients;
+    AppendAt                     0-0   STRUCTS  Writes  [Resources]                   Refuses InTurn registry::append_at;
+    CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn registry::catch_up;
+    AuthorizeSubjects            0-0   NAMED    Request [Login]                       NoTopic InTurn registry::authorize_subjects;
+    LogSubjectChange             0-0   STRUCTS  Request [Login]                       NoTopic InTurn registry::log_subject_change;
+    DescribeTenants              0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn super::tenants::describe_tenants;
+    AlterTenant                  0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::tenants::alter_tenant;
+    DeleteTenant                 0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::tenants::delete_tenant;
+    DescribeTenantUse            0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn quotas::describe_tenant_use;
+    DescribeMirrors              0-0   NAMED    Request [Cluster(Describe)]           Refuses InTurn super::mirrors::describe_mirrors;
+    AlterMirrorLink              0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::mirrors::alter_mirror_link;
+    AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              Refuses InTurn super::mirrors::alter_mirror_topic;
+    MirrorAppend                 0-1   STRUCTS  Writes  [Cluster(Alter)]              Refuses InTurn super::mirrors::mirror_append;
+    SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn super::mirrors::settle_mirror;
+    TakeCut                      0-0   STRUCTS  Request [Resources]                   Serves  InTurn super::cuts::take_cut;
+    PrepareRewind                0-0   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn super::cuts::prepare_rewind;
+    ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::credentials::export_credentials;
+    ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::credentials::import_credentials;
+    CallQueries                  0-0   STRUCTS  Request [Login]                       NoTopic InTurn queries::call_queries;
+    AskService                   0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn services::ask_service;
+    ExportShareProgress          0-0   STRUCTS  Request [Resources]                   Refuses InTurn share_groups::export_progress;
+    ImportShareProgress          0-0   MEMBER   Request [Resources]                   Refuses InTurn share_groups::import_progress;
+    DescribeFormerReplicas       0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn cluster::describe_former_replicas;
+    AbandonBroker                0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn cluster::abandon_broker;
 };
 
 /// All APIs that a node serves.

@@ -14,11 +14,12 @@ use streambus_proto::wire::Array;
 
 use streambus_broker_kafka::access::{Operation, ResourceName};
 use streambus_broker_kafka::call::Call;
+use streambus_broker_kafka::call::views::Resolved;
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::{NO_BROKER, Routing};
-use streambus_metadata::{Refusal, Topic};
+use streambus_metadata::Refusal;
 
 /// The most partitions per response, as Kafka's `max.request.partition.size.limit`.
 const PARTITIONS_MAX: usize = 2_000;
@@ -84,11 +85,11 @@ fn describe<H: Host>(
     };
     if names.is_empty() {
         call.visit_topics(&first_topic, |topic| {
-            page.topic(topic, skip(call.name_of(topic)))
+            page.topic(&topic, skip(call.resolved_name(&topic)))
         });
     } else {
         for name in names.range(first_topic.clone()..) {
-            let more = match call.resolve(Operation::Describe, name.as_str()) {
+            let more = match call.resolve_with_views(Operation::Describe, name.as_str()) {
                 Ok(topic) => page.topic(&topic, skip(name)),
                 Err(code) => page.refused(name, code),
             };
@@ -116,8 +117,9 @@ struct Page<'a, H> {
 
 impl<H: Host> Page<'_, H> {
     /// Adds a topic's partitions, starting at `first`. Returns `false` once the page is full.
-    fn topic(&mut self, topic: &Topic, first: usize) -> bool {
-        let name = self.call.name_of(topic);
+    fn topic(&mut self, found: &Resolved, first: usize) -> bool {
+        let topic = found.base();
+        let name = self.call.resolved_name(found);
         if self.room == 0 {
             return self.full(name, first);
         }
@@ -155,7 +157,7 @@ impl<H: Host> Page<'_, H> {
         self.room -= partitions.len();
         self.topics.push(DescribeTopicPartitionsResponseTopic {
             name: Some(name.to_owned().into()),
-            topic_id: topic.id,
+            topic_id: found.id(),
             is_internal: topic.is_internal(),
             partitions: partitions.into(),
             topic_authorized_operations: self.call.authorized_operations(ResourceName::Topic(name)),

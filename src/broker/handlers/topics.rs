@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use streambus_broker_kafka::access::{Operation, ResourceName};
+use streambus_broker_kafka::call::views::Resolved;
 use streambus_broker_kafka::call::{Call, ClusterFacts};
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::host::Host;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_kafka::routing::Routing;
+use streambus_metadata::tables::ViewDefinition;
 use streambus_metadata::{Change, Command, Delta, Layout, ManualPartition, Refusal, topic_name};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -34,6 +36,7 @@ use super::admin::{
     self, RepeatedNodes, STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, repeats, shown,
     submit_all,
 };
+use super::configs::views::own_settings;
 
 /// The most topics per response whose settings are included, about 3 KiB each. Clients can request
 /// the others.
@@ -247,14 +250,12 @@ fn created(
     validate_only: bool,
     with_configs: bool,
 ) -> CreatableTopicResult<'static> {
-    let Some(Change::TopicCreated {
-        id,
-        partitions,
-        configs,
-        ..
-    }) = delta.changes.first()
-    else {
-        return result;
+    let view = delta.edits::<ViewDefinition>().next();
+    let base = view.and_then(|edit| call.resolve(Operation::Describe, edit.key.0).ok());
+    let (id, partitions) = match (delta.changes.first(), view, &base) {
+        (Some(Change::TopicCreated { id, partitions, .. }), ..) => (id, partitions),
+        (_, Some(edit), Some(base)) => (&edit.key.1, &base.partitions),
+        _ => return result,
     };
     let topic_id = if validate_only { TopicId::ZERO } else { *id };
     if !call.may(
@@ -267,13 +268,16 @@ fn created(
             ..result
         };
     }
-    let configs = if with_configs {
-        call.cluster(|cluster| {
-            let safe_defaults = cluster.new_safe_defaults(delta, *id, configs);
-            topic_configs(cluster, configs, &safe_defaults)
-        })
-    } else {
-        Vec::new()
+    let definition = view.and_then(|edit| edit.record.as_ref());
+    let configs = match (delta.changes.first(), definition.zip(base.as_ref())) {
+        (Some(Change::TopicCreated { configs, .. }), _) if with_configs => {
+            call.cluster(|cluster| {
+                let safe_defaults = cluster.new_safe_defaults(delta, *id, configs);
+                topic_configs(cluster, configs, &safe_defaults)
+            })
+        }
+        (_, Some((view, base))) if with_configs => view_configs(own_settings(&view.configs, base)),
+        _ => Vec::new(),
     };
     let replicas = partitions.first().map_or(0, |place| place.replicas.len());
     CreatableTopicResult {
@@ -306,6 +310,16 @@ fn topic_configs(
         }
     };
     table::of_topic(configs).map(entry).collect()
+}
+
+fn view_configs(own: ConfigMap) -> Vec<CreatableTopicConfigs<'static>> {
+    let entry = |(name, value): (String, String)| CreatableTopicConfigs {
+        name: name.into(),
+        value: Some(value.into()),
+        config_source: ConfigSource::Topic.code(),
+        ..CreatableTopicConfigs::default()
+    };
+    own.into_iter().map(entry).collect()
 }
 
 /// The refusal to create a topic whose name belongs to the broker.
@@ -398,7 +412,7 @@ async fn identified(
         Some(name) if names_twice.contains(name) => invalid("Duplicate topic name."),
         None if ids_twice.contains(&id) => invalid("Duplicate topic id."),
         Some(name) => match call.resolve_to_delete(name.into()) {
-            Ok(topic) if by_id.contains(&topic.id) => {
+            Ok(topic) if by_id.contains(&topic.id()) => {
                 invalid("The provided topic name maps to an ID that was already supplied.")
             }
             Ok(topic) => Ok(topic),
@@ -421,17 +435,17 @@ async fn identified(
         let result = DeletableTopicResult {
             name: name
                 .clone()
-                .or_else(|| found.map(|topic| call.name_of(topic).to_owned()))
+                .or_else(|| found.map(|topic| call.resolved_name(topic).to_owned()))
                 .map(Into::into),
             topic_id: if call.version >= 6 {
-                found.map_or(id, |topic| topic.id)
+                found.map_or(id, Resolved::id)
             } else {
                 TopicId::ZERO
             },
             error_message: None,
             ..DeletableTopicResult::default()
         };
-        let command = topic.map(|topic| Some(Command::DeleteTopic { id: topic.id }));
+        let command = topic.map(|topic| Some(Command::DeleteTopic { id: topic.id() }));
         (result, command)
     };
     let mut steps = Steps::default();

@@ -99,6 +99,33 @@ pub enum Needs {
     ClusterEither(Operation, Operation),
 }
 
+/// What an API does with a view. Each row of the table of APIs has one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OnViews {
+    /// Its requests use no topic.
+    NoTopic,
+    /// It refuses a view, or leaves views out of a list.
+    Refuses,
+    /// It treats a view like a topic, and returns no record.
+    Serves,
+    /// It returns only the records that match a view's filter.
+    Filters,
+}
+
+impl OnViews {
+    /// Whether the resolver gives the API's handler a view for this operation.
+    pub(crate) fn allows(self, operation: Operation) -> bool {
+        use Operation::{Delete, Describe, DescribeConfigs, FindOffsets, Read};
+        match operation {
+            Read => self == OnViews::Filters,
+            Describe | DescribeConfigs | FindOffsets | Delete => {
+                matches!(self, OnViews::Serves | OnViews::Filters)
+            }
+            _ => false,
+        }
+    }
+}
+
 /// A resource, by the name that the client knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ResourceName<'a> {

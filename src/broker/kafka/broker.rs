@@ -12,7 +12,8 @@ use streambus_broker_coordinators::producer_ids::ProducerIds;
 use streambus_broker_coordinators::transactions::TransactionCoordinator;
 use streambus_broker_peers::Network;
 use streambus_broker_shard::Shard;
-use streambus_metadata::{Command, Decision, NodeView};
+use streambus_metadata::tables::views::ViewOwner;
+use streambus_metadata::{Command, Decision, NodeView, Topic};
 use streambus_proto::client_metrics::ClientMetricsSink;
 use streambus_proto::in_process::{MIRROR_SERVICE, Reporter};
 use streambus_proto::principal::Principal;
@@ -22,6 +23,7 @@ use streambus_settings::limits::LimitsConfig;
 use streambus_shards::{give_memory_back, rng_u64, sleep, spawn, wall_ms};
 use streambus_telemetry::{Health, Registry};
 
+use super::access::{Access, Operation, ResourceName};
 use super::conn::{Conn, ConnAudit};
 use super::fetch_sessions::FetchSessions;
 use super::guard::Guard;
@@ -185,8 +187,8 @@ impl Broker {
     pub(super) fn visit(&self, conn: &Conn, id: &str) -> Result<Rc<Conn>, String> {
         let is_allowed = self.shard.image(|image| {
             let principal = &conn.principal;
-            let alter = super::access::Operation::Alter;
-            let cluster = super::access::ResourceName::Cluster;
+            let alter = Operation::Alter;
+            let cluster = ResourceName::Cluster;
             let access = conn.access.as_ref();
             // Rights that stem from the lack of an ACL reach no tenant.
             let is_granted = access.is_none_or(|access| {
@@ -341,6 +343,31 @@ impl Host for Broker {
 
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         self.shard.lease.quorum()
+    }
+
+    fn owner_may_read(&self, owner: &ViewOwner, base: &Topic) -> bool {
+        if !self.config.security.authorize {
+            return true;
+        }
+        let Ok(address) = owner.address.parse() else {
+            return false;
+        };
+        let peer = SocketAddr::new(address, 0);
+        let user = Principal::user(&owner.user).within(base.tenant());
+        let rights = &self.shard.rights;
+        self.shard.image(|image| {
+            let access: Option<Box<dyn Access>> = match base.tenant() {
+                None => self.guard.access(rights, &self.config, &user, peer),
+                Some(id) => Some(Box::new(TenantAccess {
+                    tenant: Rc::new(TenantScope::of(image, id)),
+                    rights: Rc::clone(rights),
+                    address: peer.ip().into(),
+                    has_acls: true,
+                })),
+            };
+            let base = ResourceName::Topic(base.own_name());
+            access.is_none_or(|access| access.allows(image, &user, Operation::Read, base))
+        })
     }
 
     fn count_denial(&self) {

@@ -215,7 +215,7 @@ pub(crate) async fn dispatch(
         // Its tenant or its session may have ended meanwhile.
         admit(broker, conn, row)?;
     }
-    let call = Call::new(Rc::clone(broker), caller, version, memory);
+    let call = Call::new(Rc::clone(broker), caller, version, memory).with_views(row.on_views);
     let body = Body {
         start: frame.len() - message_bytes,
         frame,

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use streambus_metadata::NodeView;
+use streambus_metadata::tables::views::ViewOwner;
+use streambus_metadata::{NodeView, Topic};
 use streambus_proto::ids::TopicId;
 use streambus_settings::Config;
 
@@ -34,6 +35,9 @@ pub trait Host: Submit {
     fn quorum(&self) -> Option<Arc<QuorumState>> {
         None
     }
+
+    /// Whether the owner of a view may read its base.
+    fn owner_may_read(&self, owner: &ViewOwner, base: &Topic) -> bool;
 
     /// Counts an operation that was denied.
     fn count_denial(&self) {}

@@ -3,7 +3,7 @@
 use streambus_proto::api::ApiKey;
 use streambus_proto::messages::ApiVersionsResponse;
 
-use crate::access::Needs;
+use crate::access::{Needs, OnViews};
 use crate::answer::ResponseFuture;
 use crate::call::{Body, Call, ClusterFacts};
 use crate::quotas::Pays;
@@ -32,6 +32,8 @@ pub struct Row {
     pub entry_bytes: usize,
     /// What a client needs for it.
     pub needs: Needs,
+    /// What it does with a view.
+    pub on_views: OnViews,
     /// What it pays to quotas.
     pub pays: Pays,
     /// When and how it is handled.

@@ -9,9 +9,10 @@ use streambus_broker_control::Submit;
 use streambus_broker_coordinators::producer_ids::ProducerIds;
 use streambus_broker_shard::{Shard, Space};
 use streambus_metadata::FIFTH_VERSION;
+use streambus_metadata::tables::views::ViewOwner;
 use streambus_metadata::{
     Change, Command, Decision, Delta, Identity, Image, Layout, Limits, NodeFile, NodeId, NodeView,
-    Registration,
+    Registration, Topic,
 };
 use streambus_proto::api::ApiKey;
 use streambus_proto::frame::{self, LENGTH_BYTES, RequestHeader};
@@ -24,8 +25,8 @@ use streambus_settings::node::Advertise;
 use streambus_shards::{Buf, CoreId, mesh_seeds};
 use streambus_telemetry::{CoreMetrics, Registry};
 
-use crate::access::Needs;
 use crate::access::{Access, Operation, ResourceName};
+use crate::access::{Needs, OnViews};
 use crate::answer::Answer;
 use crate::call::Call;
 use crate::close_reason::CloseReason;
@@ -48,6 +49,9 @@ pub const LIMITS: Limits = Limits {
 
 /// The time of the host's clock.
 pub const NOW_MS: i64 = 77;
+
+/// The only owner of views whom the host denies their bases.
+pub const REVOKED_USER: &str = "revoked";
 
 /// A topic's id in tests, made of its name.
 pub fn topic_id(name: &str) -> TopicId {
@@ -208,7 +212,7 @@ impl TestHost {
         })
     }
 
-    /// A request of `version` with the highest memory limit.
+    /// A request of `version` with the highest memory limit, which may use views.
     pub fn call(self: &Rc<Self>, version: i16) -> Call<TestHost> {
         Call::new(
             Rc::clone(self),
@@ -216,6 +220,7 @@ impl TestHost {
             version,
             memory(usize::MAX),
         )
+        .with_views(OnViews::Filters)
     }
 
     /// Lets the cluster have the newest version.
@@ -268,6 +273,10 @@ impl Host for TestHost {
         NOW_MS
     }
 
+    fn owner_may_read(&self, owner: &ViewOwner, _: &Topic) -> bool {
+        owner.user != REVOKED_USER
+    }
+
     fn config(&self) -> &Config {
         &self.config
     }
@@ -286,6 +295,7 @@ pub static RECORD_APIS: ApiTable = ApiTable {
             last: 13,
             entry_bytes: BATCH,
             needs: Needs::Resources,
+            on_views: OnViews::Refuses,
             pays: Pays::Writes,
             handler: Handler::Produce,
         },
@@ -295,6 +305,7 @@ pub static RECORD_APIS: ApiTable = ApiTable {
             last: 18,
             entry_bytes: READ,
             needs: Needs::Resources,
+            on_views: OnViews::Filters,
             pays: Pays::Reads,
             handler: Handler::Fetch,
         },

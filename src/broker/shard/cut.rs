@@ -57,12 +57,17 @@ pub enum CutObstacle {
     Transactions,
 }
 
-/// Takes a cut of these topics.
+/// Takes a cut of these topics. It also has the offsets of groups in `views`, which are stored
+/// names of views of these topics.
 ///
 /// # Errors
 /// The obstacle to wait for. No commit is held afterwards, except by a core that does not answer.
-pub async fn take_cut(messenger: &Messenger, topics: &[Rc<Topic>]) -> Result<Cut, CutObstacle> {
-    let taker = CutTaker::new(messenger, topics).await?;
+pub async fn take_cut(
+    messenger: &Messenger,
+    topics: &[Rc<Topic>],
+    views: &[Rc<str>],
+) -> Result<Cut, CutObstacle> {
+    let taker = CutTaker::new(messenger, topics, views).await?;
     // The task outlives a client that disconnects, so that the commits are released at once.
     spawn(async move { taker.take().await }).lasting().await
 }
@@ -80,10 +85,15 @@ struct CutTaker {
 }
 
 impl CutTaker {
-    async fn new(messenger: &Messenger, topics: &[Rc<Topic>]) -> Result<CutTaker, CutObstacle> {
+    async fn new(
+        messenger: &Messenger,
+        topics: &[Rc<Topic>],
+        views: &[Rc<str>],
+    ) -> Result<CutTaker, CutObstacle> {
+        let names = topics.iter().map(|topic| &topic.name).chain(views);
         let mut taker = CutTaker {
             messenger: messenger.clone(),
-            topic_names: TopicList::new(topics.iter().map(|topic| &*topic.name)),
+            topic_names: TopicList::new(names.map(|name| &**name)),
             compacted: ByLeader::new(),
             others: ByLeader::new(),
         };

@@ -113,7 +113,7 @@ use quotas::CoreQuotas;
 pub(crate) use refused::RefusedBatches;
 use replicas::SideLog;
 pub use rights::Rights;
-pub use roles::{AnswerFuture, LeadershipObserver};
+pub use roles::{AnswerFuture, DeletedName, LeadershipObserver};
 use tiers::TierKeeper;
 pub use tiers::TierStatus;
 pub use upkeep::{DiskSpace, Space};
@@ -300,6 +300,7 @@ impl Shard {
             ids.filter_map(|id| image.topic_by_id(id).cloned())
                 .collect()
         });
+        let deleted_names = self.image(|image| DeletedName::all(image, delta));
         self.image(|image| self.rights.absorb(image, delta));
         self.image.absorb(delta);
         self.cluster.departures.note_fencing(&delta.changes);
@@ -309,7 +310,7 @@ impl Shard {
         self.hosting.former().absorbed(delta);
         self.tiers.absorbed(delta);
         self.replicas.log_reports.absorbed(delta, &self.messenger);
-        self.coordinators.observers.absorbed(delta, &deleted);
+        self.coordinators.observers.absorbed(delta, &deleted_names);
         self.lifecycle.cluster_changed();
         // A tier head can allow a deletion and then be removed, without a commit in between. The
         // hook would miss that head if it ran only after commits.

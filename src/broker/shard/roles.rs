@@ -10,9 +10,10 @@ use std::future::Future;
 use std::pin::Pin;
 use std::rc::{Rc, Weak};
 
-use streambus_metadata::{Delta, NodeId, PartitionPlace, Topic};
+use streambus_metadata::tables::ViewDefinition;
+use streambus_metadata::{Change, Delta, Image, NodeId, PartitionPlace};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{LeaderEpoch, Offset};
+use streambus_proto::ids::{LeaderEpoch, Offset, TopicId};
 use streambus_rules::groups::Answer;
 use streambus_rules::partition::producers::TransactionEnd;
 use streambus_storage::PartitionKey;
@@ -124,8 +125,8 @@ pub trait LeadershipObserver {
         Box::pin(std::future::ready(CutFindings::default()))
     }
 
-    /// The core's image has absorbed this delta. `deleted` are the topics that the delta deleted.
-    fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]);
+    /// The core's image has absorbed this delta. `deleted` has what the delta deleted.
+    fn absorbed(&self, delta: &Delta, deleted: &[DeletedName]);
 
     /// The marker of a transaction was appended to a partition of the topic. The marker is
     /// committed once the high watermark reaches `log_end`.
@@ -133,6 +134,33 @@ pub trait LeadershipObserver {
 
     /// Updates the observer's metrics. Called twice a second, so it must be quick.
     fn report(&self) {}
+}
+
+/// A topic or a view that a delta has deleted.
+#[derive(Debug)]
+pub struct DeletedName {
+    /// Its stored name.
+    pub name: Rc<str>,
+    /// Its id.
+    pub id: TopicId,
+}
+
+impl DeletedName {
+    /// All that a delta deletes. `image` must still be the state before the delta.
+    pub(super) fn all(image: &Image, delta: &Delta) -> Vec<DeletedName> {
+        let topics = delta.changes.iter().filter_map(|change| match change {
+            Change::TopicDeleted { id } => Some(*id),
+            _ => None,
+        });
+        let edits = delta.edits::<ViewDefinition>();
+        let views = edits.filter(|edit| edit.record.is_none());
+        let ids = topics.chain(views.map(|edit| edit.key.1));
+        ids.filter_map(|id| {
+            let name = Rc::clone(image.topic_or_view_by_id(id)?.name());
+            Some(DeletedName { name, id })
+        })
+        .collect()
+    }
 }
 
 /// The observers of one core, with the names of their topics.
@@ -155,7 +183,7 @@ impl Observers {
     }
 
     /// Passes a delta of the metadata to all observers.
-    pub(super) fn absorbed(&self, delta: &Delta, deleted: &[Rc<Topic>]) {
+    pub(super) fn absorbed(&self, delta: &Delta, deleted: &[DeletedName]) {
         let observers = self.all.borrow().clone();
         for observer in observers
             .iter()

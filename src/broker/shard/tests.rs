@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Waker};
 use std::time::Duration;
 
-use streambus_metadata::{Change, ConfigScope, Delta, NodeId, PartitionPlace, Topic};
+use streambus_metadata::{Change, ConfigScope, Delta, NodeId, PartitionPlace};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset, ProducerEpoch, ProducerId, TopicId};
 use streambus_proto::records::{
@@ -87,7 +87,7 @@ impl LeadershipObserver for ObserverCalls {
         unreachable!("no client asks")
     }
 
-    fn absorbed(&self, _: &Delta, _: &[Rc<Topic>]) {}
+    fn absorbed(&self, _: &Delta, _: &[crate::DeletedName]) {}
 
     fn transaction_ended(&self, _: PartitionKey, _: &TransactionEnd, _: Offset) {}
 }

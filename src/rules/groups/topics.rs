@@ -10,6 +10,11 @@ pub trait Topics {
     /// The topic that currently has this name.
     fn by_name(&self, name: &str) -> Option<Topic<'_>>;
 
+    /// As [`Topics::by_name`], unless that is a view. Share groups cannot read views.
+    fn shareable(&self, name: &str) -> Option<Topic<'_>> {
+        self.by_name(name)
+    }
+
     /// The topic with this id, unless it was deleted.
     fn by_id(&self, id: TopicId) -> Option<Topic<'_>>;
 

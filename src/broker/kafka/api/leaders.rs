@@ -46,8 +46,11 @@ impl<'a, H: Host> Leaders<'a, H> {
         if !matches!(code, NotLeaderOrFollower | FencedLeaderEpoch) {
             return None;
         }
-        let topic = self.call.resolve(Operation::Describe, topic).ok()?;
-        let place = topic.partition(index)?;
+        let topic = self
+            .call
+            .resolve_with_views(Operation::Describe, topic)
+            .ok()?;
+        let place = topic.base().partition(index)?;
         let id = self.call.routing(|routing| routing.leader_of(place));
         if id == NO_BROKER {
             return None;

@@ -216,7 +216,7 @@ impl<H: Host> Call<H> {
         let of_topic = |action, id: &TopicId, details| {
             let name = self
                 .broker
-                .image(|image| Some(self.name_of(image.topic_by_id(*id)?).to_owned()));
+                .image(|image| Some(self.known_name(image.topic_or_view_by_id(*id)?).to_owned()));
             let name = name.unwrap_or_else(|| id.to_string());
             event(action, Topic(&name), details)
         };

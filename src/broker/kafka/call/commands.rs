@@ -20,7 +20,13 @@ impl<H: Host> Call<H> {
     pub async fn submit(&self, command: Command) -> Decision {
         self.authorize_command(&command)?;
         let change = self.begin_command(&command)?;
-        let stored = self.stored_command(command);
+        if self.alters_unknown_view(&command) {
+            // Another node may just have created it. Without a controller, the command fails too.
+            let _ = Box::pin(self.catch_up()).await;
+        }
+        let stored = self
+            .stored_command(command)
+            .and_then(|it| self.view_command(it));
         let decision = match stored.and_then(|it| self.pay_mutations(&it).map(|()| it)) {
             Ok(command) => self.submit_stored(command).await,
             Err(refusal) => Err(refusal),
@@ -52,6 +58,9 @@ impl<H: Host> Call<H> {
     pub fn dry_run(&self, command: &Command) -> Result<Delta, Refusal> {
         self.authorize_command(command)?;
         let command = self.stored_command(command.clone())?;
+        let command = self
+            .view_command(command)
+            .map_err(|refusal| self.own_refusal(refusal))?;
         let judged = self.broker.image(|image| image.dry_run(&command));
         judged.map_err(|refusal| self.own_refusal(refusal))
     }
@@ -114,7 +123,7 @@ impl<H: Host> Call<H> {
             Command::CreateTopic { name, .. } => {
                 self.authorize_here_or_on_cluster(Create, Topic(name))
             }
-            Command::DeleteTopic { id } => self.resolve(Delete, *id).map(drop),
+            Command::DeleteTopic { id } => self.resolve_with_views(Delete, *id).map(drop),
             Command::CreatePartitions { topic, .. } => self.authorize(Alter, Topic(topic)),
             Command::AlterTopicConfig { topic, .. } => self.authorize(AlterConfigs, Topic(topic)),
             Command::AlterGroupConfig { group, alteration } => self

@@ -25,15 +25,15 @@ impl Call {
 }
 
 impl Cuts<'_> {
-    /// Takes a cut of topics that were resolved for reading. Its groups have their stored names:
-    /// see [`Cuts::shown_group`].
+    /// Takes a cut of topics that were resolved for reading, with the offsets of groups in these
+    /// views of them. Views and groups have their stored names: see [`Cuts::shown_group`].
     ///
     /// # Errors
     /// The refusal for the client.
-    pub async fn take(self, topics: &[Rc<Topic>]) -> Result<Cut, Refusal> {
+    pub async fn take(self, topics: &[Rc<Topic>], views: &[Rc<str>]) -> Result<Cut, Refusal> {
         let shard = &self.call.broker.shard;
         shard.image(|image| image.require_version(SIXTH_VERSION))?;
-        let cut = take_cut(&shard.messenger, topics).await;
+        let cut = take_cut(&shard.messenger, topics, views).await;
         cut.map_err(|obstacle| {
             let code = match obstacle {
                 CutObstacle::Leader(_) => ErrorCode::LeaderNotAvailable,

@@ -85,8 +85,9 @@ impl<H: Host> Call<H> {
             count += topic.partitions.len();
             for one in topic.partitions.iter().take(OFFSETS_MAX - offsets.len()) {
                 offsets.push(self.broker.image(|image| {
-                    let by_id = image.topic_by_id(topic.topic_id).filter(|it| self.reaches(it));
-                    let name = by_id.map_or(short(&topic.name), |it| self.name_of(it));
+                    let by_id = image.topic_or_view_by_id(topic.topic_id);
+                    let by_id = by_id.filter(|it| self.reaches(it.base));
+                    let name = by_id.map_or(short(&topic.name), |it| self.known_name(it));
                     json!({"topic": name, "partition": one.partition_index, "offset": one.committed_offset})
                 }));
             }

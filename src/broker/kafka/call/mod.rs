@@ -11,6 +11,7 @@
 //! | A handler needs | Look in | Part |
 //! |---|---|---|
 //! | a topic, or a list of topics | `topics.rs` | |
+//! | a topic that may be a view | `views.rs` | |
 //! | to append to a partition of such a topic | `writes.rs` | [`Writes`] |
 //! | to fetch from such a partition | `fetches.rs` | `Fetches` |
 //! | its offsets, keys and producers | `partitions.rs` | |
@@ -20,7 +21,7 @@
 //! | the coordinator of either | `coordinators.rs` | |
 //! | the name that a tenant knows | `names.rs` | |
 //! | all tenants | `tenants.rs` | [`Tenants`] |
-//! | to change the metadata | `commands.rs` | |
+//! | to change the metadata | `commands.rs`, and `view_commands.rs` for views | |
 //! | nodes and their settings | `cluster.rs` | [`ClusterFacts`] |
 //! | a decision on a right, or the ACLs | `rights.rs`, `acls.rs` | |
 //! | a login, or the users | `logins.rs`, and `proofs.rs` for the callers of services | |
@@ -64,6 +65,8 @@ mod tenants;
 mod this_core;
 pub mod topics;
 mod transactions;
+mod view_commands;
+pub mod views;
 mod writes;
 
 use std::rc::Rc;
@@ -73,6 +76,7 @@ use streambus_proto::messages::{Message, Request};
 use streambus_proto::wire::{DecodeError, Reader};
 use streambus_shards::Buf;
 
+use super::access::OnViews;
 use super::broker::Broker;
 use super::close_reason::CloseReason;
 use super::conn::Conn;
@@ -104,6 +108,8 @@ pub struct Call<H = Broker> {
     pub memory: RequestMemory,
     /// Whether a right on the cluster covers all that it names.
     is_cleared: bool,
+    /// What its API does with a view.
+    on_views: OnViews,
 }
 
 impl<H> Clone for Call<H> {
@@ -132,7 +138,13 @@ impl<H> Call<H> {
             version,
             memory,
             is_cleared: false,
+            on_views: OnViews::Refuses,
         }
+    }
+
+    /// Lets the request use views as its API's row says. Without this, it is given none.
+    pub(crate) fn with_views(self, on_views: OnViews) -> Call<H> {
+        Call { on_views, ..self }
     }
 
     /// A response that refuses the whole request: the response and each of its entries carry the

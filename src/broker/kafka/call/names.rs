@@ -4,7 +4,7 @@
 use std::borrow::Cow;
 
 use streambus_metadata::commands::DerivedCommand;
-use streambus_metadata::{Command, Refusal, Topic, topic_name};
+use streambus_metadata::{Command, Refusal, Topic, TopicOrView, topic_name};
 use streambus_proto::acl::Acl;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -49,6 +49,14 @@ impl<H: Host> Call<H> {
         match &self.conn.tenant {
             None => &topic.name,
             Some(_) => topic.own_name(),
+        }
+    }
+
+    /// As [`Call::name_of`], for a topic or a view.
+    pub(super) fn known_name<'a>(&self, found: TopicOrView<'a>) -> &'a str {
+        match &self.conn.tenant {
+            None => found.name(),
+            Some(_) => found.own_name(),
         }
     }
 

@@ -11,7 +11,7 @@ use streambus_broker_shard::quotas::messages::ClusterUse;
 use streambus_metadata::commands::AlterClientQuota;
 use streambus_metadata::tables::client_quotas::{CLIENT_QUOTA_KEYS, ClientEntity, EntityName};
 use streambus_metadata::tables::tenants::unknown_tenant;
-use streambus_metadata::tables::{AddressQuota, ClientQuota};
+use streambus_metadata::tables::{AddressQuota, ClientQuota, ViewDefinition};
 use streambus_metadata::{Change, Command, Refusal};
 use streambus_proto::api::ApiKey;
 use streambus_proto::error_code::ErrorCode;
@@ -71,7 +71,8 @@ impl<H: Host> Call<H> {
                 Change::TopicCreated { partitions, .. }
                 | Change::PartitionsAdded { partitions, .. } => Some(partitions.len()),
                 Change::TopicDeleted { id } => Some(image.topic_by_id(*id)?.partitions.len()),
-                _ => None,
+                // A view costs as much as one partition.
+                _ => change.edit::<ViewDefinition>().map(|_| 1),
             };
             let delta = image.dry_run(command).ok()?;
             delta.changes.iter().find_map(changed)

@@ -12,8 +12,8 @@ impl Call {
         match topic {
             TopicName::Name(name) => span.text(KEY, &self.stored_name(name)),
             TopicName::Id(id) => self.broker.shard.image(|image| {
-                if let Some(topic) = image.topic_by_id(id) {
-                    span.text(KEY, &topic.name);
+                if let Some(topic) = image.topic_or_view_by_id(id) {
+                    span.text(KEY, topic.name());
                 }
             }),
         }

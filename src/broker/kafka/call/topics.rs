@@ -12,6 +12,7 @@ use streambus_settings::security::AuditOutput;
 use streambus_storage::PartitionKey;
 
 use super::Call;
+use super::views::{IS_A_VIEW, Resolved};
 use crate::access::{Operation, ResourceName};
 use crate::fetch_reads::ReadableTopic;
 use crate::host::Host;
@@ -53,7 +54,7 @@ impl<'a> From<&'a TopicRef> for TopicName<'a> {
 }
 
 impl<H: Host> Call<H> {
-    /// Finds the topic of a request.
+    /// Finds the topic of a request. It refuses a view: see [`Call::resolve_with_views`].
     ///
     /// # Errors
     /// The error code for the request or its entry of this topic.
@@ -73,7 +74,7 @@ impl<H: Host> Call<H> {
         });
         // Another tenant's topic is unknown, not denied.
         let found = found.filter(|found| self.reaches(found));
-        let found = found.ok_or_else(|| unknown(operation, topic))?;
+        let found = found.ok_or_else(|| self.no_topic(operation, topic))?;
         if let TopicName::Id(_) = topic {
             self.authorize(operation, ResourceName::Topic(self.name_of(&found)))?;
         }
@@ -105,8 +106,23 @@ impl<H: Host> Call<H> {
         Ok(found)
     }
 
-    /// As [`Call::resolve`] for a fetch. `last` is the topic that this has last returned on the
-    /// connection. It stays valid until the metadata change.
+    /// The error code for a name or an id that no topic with storage has.
+    #[cold]
+    fn no_topic(&self, operation: Operation, topic: TopicName<'_>) -> ErrorCode {
+        let Some(view) = self.find_view(topic) else {
+            return unknown(operation, topic);
+        };
+        if let TopicName::Id(_) = topic
+            && let Err(code) =
+                self.authorize(operation, ResourceName::Topic(self.resolved_name(&view)))
+        {
+            return code;
+        }
+        IS_A_VIEW
+    }
+
+    /// As [`Call::resolve_with_views`] for a fetch. `last` is the topic that this has last returned
+    /// on the connection. It stays valid until the metadata change.
     ///
     /// # Errors
     /// The error code for the partitions of this topic.
@@ -126,7 +142,8 @@ impl<H: Host> Call<H> {
         if let Some(known) = last {
             return Ok(known);
         }
-        let topic = self.resolve(Operation::Read, name)?;
+        let resolved = self.resolve_with_views(Operation::Read, name)?;
+        let topic = resolved.base();
         Ok(last.insert(ReadableTopic {
             name: name.clone(),
             index,
@@ -134,7 +151,7 @@ impl<H: Host> Call<H> {
             id: topic.id,
             partitions: topic.partition_count(),
             batch_bytes_max: self.batch_bytes_max(std::iter::once(topic.id)),
-            filter: None,
+            filter: resolved.filter().cloned(),
         }))
     }
 
@@ -151,16 +168,20 @@ impl<H: Host> Call<H> {
         Err(ErrorCode::TopicAuthorizationFailed)
     }
 
-    /// As [`Call::resolve`] for a deletion. As in Kafka, it also needs the right to describe the
-    /// topic, and with that alone a client learns that a topic does not exist.
+    /// Resolves a topic or a view for a deletion. As in Kafka, it also needs the right to describe
+    /// the topic, and with that alone a client learns that a topic does not exist.
     ///
     /// # Errors
     /// The error code for the entry of this topic.
-    pub fn resolve_to_delete(&self, topic: TopicName<'_>) -> Result<Rc<Topic>, ErrorCode> {
+    pub fn resolve_to_delete(&self, topic: TopicName<'_>) -> Result<Resolved, ErrorCode> {
         if self.is_restricted() {
-            self.resolve(Operation::FindOffsets, topic)?;
+            match self.resolve(Operation::FindOffsets, topic) {
+                // A view can be deleted while its owner may not read the base.
+                Ok(_) | Err(IS_A_VIEW) => {}
+                Err(code) => return Err(code),
+            }
         }
-        self.resolve(Operation::Delete, topic)
+        self.resolve_with_views(Operation::Delete, topic)
     }
 
     /// Whether a resolved topic keeps the newest record of each key.
@@ -187,25 +208,33 @@ impl<H: Host> Call<H> {
         largest.min(self.broker.config().limits.request_bytes_max)
     }
 
-    /// All topics that the connection may see, sorted by name.
+    /// All topics that the connection may see, sorted by name. Views are left out.
     pub fn topics(&self) -> Vec<Rc<Topic>> {
+        let all = self.topics_and_views();
+        let stored = all.iter().filter(|found| found.view().is_none());
+        stored.map(|found| Rc::clone(found.base())).collect()
+    }
+
+    /// As [`Call::topics`], with the views if the API serves them.
+    pub fn topics_and_views(&self) -> Vec<Resolved> {
         let mut seen = Vec::new();
-        self.visit_topics("", |topic| {
-            seen.push(Rc::clone(topic));
+        self.visit_topics("", |found| {
+            seen.push(found);
             true
         });
         seen
     }
 
-    /// Visits these topics from the name `first` on, until `visit` returns `false`.
-    pub fn visit_topics(&self, first: &str, mut visit: impl FnMut(&Rc<Topic>) -> bool) {
+    /// Visits these topics and views from the name `first` on, until `visit` returns `false`.
+    pub fn visit_topics(&self, first: &str, mut visit: impl FnMut(Resolved) -> bool) {
+        let shows_views = self.on_views.allows(Operation::Describe);
         self.broker.image(|image| {
             // A tenant's topics follow each other, and those of the default tenant lie around them.
-            let near = image.topics_from(&self.stored_name(first));
-            for topic in near.take_while(|topic| self.conn.tenant.is_none() || self.reaches(topic))
-            {
-                let name = ResourceName::Topic(self.name_of(topic));
-                if self.reaches(topic) && self.may_see(name) && !visit(topic) {
+            let near = image.topics_and_views_from(&self.stored_name(first));
+            let near = near.take_while(|it| self.conn.tenant.is_none() || self.reaches(it.base));
+            for found in near.filter(|found| shows_views || found.view.is_none()) {
+                let name = ResourceName::Topic(self.known_name(found));
+                if self.reaches(found.base) && self.may_see(name) && !visit(found.into()) {
                     break;
                 }
             }

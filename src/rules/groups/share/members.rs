@@ -249,7 +249,7 @@ impl ShareGroup {
         let existing = self
             .topics
             .keys()
-            .filter_map(|name| Some((name, topics.by_name(name)?)));
+            .filter_map(|name| Some((name, topics.shareable(name)?)));
         let sizes: Vec<_> = existing
             .clone()
             .map(|(_, topic)| (topic.id, topic.partitions))

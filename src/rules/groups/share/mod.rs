@@ -143,7 +143,7 @@ impl ShareGroup {
         };
         if names.len() <= TOPICS_MAX && !fits(self) {
             self.topics.retain(|name, _| {
-                let stays = turn.context.topics.by_name(name).is_some()
+                let stays = turn.context.topics.shareable(name).is_some()
                     || self.members.values().any(|member| member.reads(name));
                 if !stays {
                     turn.delete(&topic_key(turn.id, name));
@@ -163,7 +163,7 @@ impl ShareGroup {
     /// Records a topic as it is now, unless the group knows it. A restored group brings its own
     /// number of initial partitions.
     fn learn_topic(&mut self, name: &str, initial_partitions: Option<i32>, turn: &mut Turn<'_>) {
-        let topic = turn.context.topics.by_name(name);
+        let topic = turn.context.topics.shareable(name);
         let value = ShareTopicValue {
             topic_id: topic.map_or(TopicId::ZERO, |topic| topic.id),
             initial_partitions: initial_partitions

@@ -246,7 +246,7 @@ impl ShareGroup {
     }
 
     pub(super) fn export(&self, name: &str, turn: &Turn<'_>) -> Option<ExportedTopic<'static>> {
-        let topic = turn.context.topics.by_name(name)?;
+        let topic = turn.context.topics.shareable(name)?;
         let stored = self.partitions.range((topic.id, 0)..=(topic.id, i32::MAX));
         let partitions = stored.filter_map(|((_, index), stored)| {
             Some(ExportedPartition {
@@ -268,7 +268,7 @@ impl ShareGroup {
         asked: &ImportedTopic<'_>,
         turn: &mut Turn<'_>,
     ) -> ImportedTopicResult<'static> {
-        let topic = turn.context.topics.by_name(&asked.name);
+        let topic = turn.context.topics.shareable(&asked.name);
         if topic.is_some() {
             self.learn_topic(
                 &asked.name,
@@ -327,7 +327,7 @@ impl ShareGroup {
         name: &str,
         turn: &mut Turn<'_>,
     ) -> DeleteShareGroupOffsetsResponseTopic<'static> {
-        let id = turn.context.topics.by_name(name).map(|topic| topic.id);
+        let id = turn.context.topics.shareable(name).map(|topic| topic.id);
         let mut result = DeleteShareGroupOffsetsResponseTopic {
             topic_name: name.to_owned().into(),
             topic_id: id.unwrap_or(TopicId::ZERO),

@@ -100,7 +100,7 @@ impl Groups {
             let existing = request
                 .topics
                 .iter()
-                .filter(|topic| turn.context.topics.by_name(&topic.name).is_some());
+                .filter(|topic| turn.context.topics.shareable(&topic.name).is_some());
             let names: Vec<Rc<str>> = existing.map(|topic| topic.name.into()).collect();
             group.make_room(&names, turn)?;
             Ok(ImportShareProgressResponse {
@@ -174,7 +174,10 @@ impl Groups {
         let Some(group) = self.share_group(id) else {
             return Vec::new();
         };
-        let known = group.topics.keys().filter_map(|name| topics.by_name(name));
+        let known = group
+            .topics
+            .keys()
+            .filter_map(|name| topics.shareable(name));
         let unbegun = known.flat_map(|topic| {
             let first = group
                 .initial_partitions(&topic)
@@ -202,7 +205,7 @@ impl Groups {
             .topics
             .keys()
             .filter(is_read)
-            .filter_map(|name| topics.by_name(name));
+            .filter_map(|name| topics.shareable(name));
         let keys = read.flat_map(|topic| {
             let initial = group.initial_partitions(&topic).unwrap_or(0);
             (0..initial.min(topic.partitions.cast_signed())).map(move |index| PartitionKey {
