@@ -1,9 +1,12 @@
-//! The replicas of a topic with `write.caching=local` that sync, because they have no crash buffer.
+//! Why a topic with `write.caching` syncs, as its replicas without a crash buffer do.
 
-use streambus_client::blocking::{Client, ConfigOwner};
+use streambus_client::blocking::{Client, ConfigEntry, ConfigOwner};
 use streambus_client::error::ClientError;
 use streambus_client::router::Topic;
-use streambus_settings::caching::{UNBUFFERED_REASON, UNBUFFERED_REPLICAS};
+use streambus_settings::caching::{
+    CachingMode, UNBUFFERED_REASON, UNBUFFERED_REPLICAS, WRITE_CACHING,
+};
+use streambus_settings::topics::IN_SYNC_MIN;
 
 /// The replicas of one topic that lack a crash buffer.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -39,4 +42,33 @@ impl UnbufferedReplicas {
     pub fn are_all(&self) -> bool {
         self.count >= self.all
     }
+}
+
+/// Says why a topic that sets `write.caching` does not cache. `configs` has its settings.
+///
+/// # Errors
+/// As [`UnbufferedReplicas::of`].
+pub fn caching_note(
+    client: &mut Client,
+    topic: &Topic,
+    configs: &[ConfigEntry],
+) -> Result<Option<String>, ClientError> {
+    let value = |name: &str| configs.iter().find(|it| it.name == name)?.value.as_deref();
+    let mode = value(WRITE_CACHING).and_then(CachingMode::of);
+    let least = value(IN_SYNC_MIN).and_then(|least| least.trim().parse().ok());
+    let (Some(mode), Some(least)) = (mode, least) else {
+        return Ok(None);
+    };
+    let replicas = topic.replication_factor().unwrap_or(0);
+    if let Some(why) = mode.obstacle(&topic.name, replicas, least) {
+        return Ok(Some(format!(
+            "{WRITE_CACHING} has no effect, because {why}: records are synced as usual"
+        )));
+    }
+    Ok(UnbufferedReplicas::of(client, topic)?.map(|unbuffered| {
+        let UnbufferedReplicas { count, all, reason } = unbuffered;
+        format!(
+            "{WRITE_CACHING} has no effect on {count} of {all} replicas, whose records are synced as usual; {reason}"
+        )
+    }))
 }

@@ -120,6 +120,7 @@ fn an_admin_gives_rights_and_explains_them() {
             .errors
             .contains("choose another name")
     );
+    describes_what_a_user_may_see(&site);
     explains_and_deletes_acls(&site);
     site.good("user alter app --password-file admin.password");
     assert!(
@@ -134,6 +135,19 @@ fn an_admin_gives_rights_and_explains_them() {
             .errors
             .contains("--profile")
     );
+}
+
+fn describes_what_a_user_may_see(site: &Site) {
+    let line = "topic describe orders --profile app";
+    let right = "describe-configs on topic orders";
+    let text = site.good(line);
+    assert!(text.out.contains("LATEST"), "{text:?}");
+    assert!(text.errors.contains(right) && text.errors.contains("describe on the cluster"));
+    let json = site.good(&format!("{line} --format=json")).out;
+    let json: Value = serde_json::from_str(&json).unwrap();
+    assert!(json["settings"].is_null() && json["missing"].to_string().contains(right));
+    let settings = site.run(&format!("{line} --print-configs"));
+    assert!(settings.code == Some(1) && settings.errors.contains(right));
 }
 
 fn explains_and_deletes_acls(site: &Site) {

@@ -11,11 +11,11 @@ use streambus_client::router::{Partition, Topic};
 use streambus_operations::int64::Int64;
 use streambus_operations::results::{self, Missing, PartitionView, TopicSummary};
 use streambus_operations::topics::Shortfall;
-use streambus_operations::unbuffered::UnbufferedReplicas;
+use streambus_operations::unbuffered::caching_note;
 use streambus_operations::{partitions, topics};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
-use streambus_settings::caching::{self, CachingMode, WRITE_CACHING};
+use streambus_settings::caching;
 use streambus_settings::tiering;
 use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS};
 use streambus_settings::{Setting, table};
@@ -188,8 +188,16 @@ fn describe(
     sections: &[Section],
 ) -> Result<String, CliError> {
     let topic = topics::find(client, name)?;
-    let mut configs = client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)?;
-    configs.iter_mut().for_each(mark_default);
+    let shown_configs = visible_configs(client, name)?;
+    if shown_configs.is_none() {
+        if sections == [Section::Settings] {
+            return Err(CliError::Refused(hidden_settings(name)));
+        }
+        if sections.contains(&Section::Settings) {
+            eprintln!("{}", hidden_settings(name));
+        }
+    }
+    let configs = shown_configs.clone().unwrap_or_default();
     let (described, gaps) = details(&mut connect_briefly(bootstrap)?, &topic)?.partial();
     // A partition without a leader shows that itself.
     let is_led = |one: &TopicPartition| topic.partitions[&one.index].leader.is_some();
@@ -207,11 +215,14 @@ fn describe(
                 + &notes
         }
         Format::Json => {
-            let defaults = client.inherited_configs(name)?;
+            let defaults = match shown_configs {
+                Some(_) => client.inherited_configs(name)?,
+                None => BTreeMap::new(),
+            };
             to_json(
                 &topic,
                 &described,
-                &configs,
+                shown_configs.as_deref(),
                 &defaults,
                 &shortfalls,
                 &gaps,
@@ -219,6 +230,23 @@ fn describe(
             )
         }
     })
+}
+
+/// The settings of a topic. `None` if the user may not see them.
+fn visible_configs(client: &mut Client, name: &str) -> Result<Option<Vec<ConfigEntry>>, CliError> {
+    let mut configs = match client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)
+    {
+        Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => return Ok(None),
+        described => described?,
+    };
+    configs.iter_mut().for_each(mark_default);
+    Ok(Some(configs))
+}
+
+fn hidden_settings(topic: &str) -> String {
+    format!(
+        "the settings are not shown: the user lacks the right describe-configs on topic {topic}"
+    )
 }
 
 fn details(
@@ -229,10 +257,11 @@ fn details(
     let names = partitions::all(topic);
     let (ranges, mut gaps) = partitions::ranges(client, &names).partial();
     let answering: Vec<_> = ranges.keys().cloned().collect();
-    // A user who may not describe the cluster never gets sizes.
-    let (sizes, more) = partitions::sizes(client, &answering)
-        .excusing(ErrorCode::ClusterAuthorizationFailed)
-        .partial();
+    let (sizes, mut more) = partitions::sizes(client, &answering).partial();
+    let is_denied = |gap: &mut Gap| gap.cause.code() == Some(ErrorCode::ClusterAuthorizationFailed);
+    if more.extract_if(.., is_denied).count() > 0 {
+        eprintln!("the sizes are not shown: the user lacks the right describe on the cluster");
+    }
     gaps.extend(more);
     let details = topic
         .partitions
@@ -260,37 +289,6 @@ fn is_safe_default(config: &ConfigEntry) -> bool {
     let usual = table::topic(&config.name).and_then(Setting::default_text);
     [IN_SYNC_MIN, RETENTION_MS].contains(&&*config.name)
         && usual.as_deref() != config.value.as_deref()
-}
-
-/// Says why a topic that sets `write.caching` does not cache.
-fn caching_note(
-    client: &mut Client,
-    topic: &Topic,
-    configs: &[ConfigEntry],
-) -> Result<Option<String>, CliError> {
-    let value = |name: &str| {
-        configs
-            .iter()
-            .find(|one| one.name == name)?
-            .value
-            .as_deref()
-    };
-    let mode = value(WRITE_CACHING).and_then(CachingMode::of);
-    let least = value(IN_SYNC_MIN).and_then(|least| least.trim().parse().ok());
-    let (Some(mode), Some(least)) = (mode, least) else {
-        return Ok(None);
-    };
-    if let Some(why) = mode.obstacle(&topic.name, replicas(topic), least) {
-        return Ok(Some(format!(
-            "{WRITE_CACHING} has no effect, because {why}: records are synced as usual"
-        )));
-    }
-    Ok(UnbufferedReplicas::of(client, topic)?.map(|unbuffered| {
-        let UnbufferedReplicas { count, all, reason } = unbuffered;
-        format!(
-            "{WRITE_CACHING} has no effect on {count} of {all} replicas, whose records are synced as usual; {reason}"
-        )
-    }))
 }
 
 /// The source of a setting, by the protocol's number.
@@ -395,7 +393,8 @@ struct DescribedTopic<'a> {
     summary: TopicSummary,
     /// Replaces the summary's count, because [`json::line`] keeps the later of two equal keys.
     partitions: Vec<PartitionView>,
-    settings: Vec<results::Setting>,
+    /// Null without the right to describe them.
+    settings: Option<Vec<results::Setting>>,
     #[serde(skip_serializing_if = "Option::is_none")]
     write_caching_note: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -410,7 +409,7 @@ struct DescribedTopic<'a> {
 fn to_json(
     topic: &Topic,
     partitions: &[PartitionDetails],
-    configs: &[ConfigEntry],
+    configs: Option<&[ConfigEntry]>,
     defaults: &BTreeMap<String, String>,
     shortfalls: &[Shortfall],
     gaps: &[Gap],
@@ -425,19 +424,23 @@ fn to_json(
         view.size_bytes = details.size_bytes.map(u64::cast_signed);
         view
     });
-    let settings = configs.iter().map(|config| {
+    let setting = |config: &ConfigEntry| {
         let mut setting = results::Setting::of(config.clone());
         setting.default = defaults.get(&config.name).cloned();
         setting
-    });
+    };
+    let mut missing: Vec<Missing> = gaps.iter().map(Missing::of).collect();
+    if configs.is_none() {
+        missing.push(Missing::of_settings(&hidden_settings(&topic.name)));
+    }
     json::line(&DescribedTopic {
         summary,
         partitions: partitions.collect(),
-        settings: settings.collect(),
+        settings: configs.map(|configs| configs.iter().map(setting).collect()),
         write_caching_note,
-        restore_hold_note: hold::note(&topic.name, configs),
+        restore_hold_note: hold::note(&topic.name, configs.unwrap_or_default()),
         waiting_for_nodes: shortfalls,
-        missing: gaps.iter().map(Missing::of).collect(),
+        missing,
     })
 }
 
@@ -526,7 +529,7 @@ mod tests {
         let text = to_json(
             &topic(),
             &described(),
-            &[config("segment.ms", SOURCE_DEFAULT)],
+            Some(&[config("segment.ms", SOURCE_DEFAULT)]),
             &BTreeMap::from([("segment.ms".to_owned(), "1".to_owned())]),
             &[],
             &[],

@@ -52,6 +52,14 @@ impl Missing {
         }
     }
 
+    /// For settings that the user may not describe.
+    pub fn of_settings(why: &str) -> Missing {
+        Missing {
+            parts: vec!["settings".to_owned()],
+            message: why.to_owned(),
+        }
+    }
+
     /// For topics that the user may not describe.
     pub fn of_hidden_topics(why: &str) -> Missing {
         Missing {
