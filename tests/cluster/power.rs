@@ -9,6 +9,7 @@ use std::sync::atomic::{AtomicU64, Ordering::SeqCst};
 use streambus_client::blocking::{Acks, Client};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_harness::http::Http;
 use streambus_harness::process::eventually;
 use tempfile::TempDir;
 
@@ -218,6 +219,8 @@ fn a_node_without_a_crash_buffer_syncs_and_says_so() {
         described().contains("on 1 of 1 replicas")
     });
     assert!(described().contains("storage.crash_buffer_dir"));
+    let topic = Http::to("http", &broker).get("/topics/ticks");
+    assert!(described().contains(topic["write_caching_note"].as_str().unwrap()));
     let mut client = connect(&broker);
     client.produce_batch(&to, &batch(0), Acks::All).unwrap();
     fs::create_dir(&folder).unwrap();

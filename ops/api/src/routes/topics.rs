@@ -16,6 +16,7 @@ use streambus_operations::preview::Preview;
 use streambus_operations::results::{Missing, TopicSummary};
 use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::TopicEdit;
+use streambus_operations::unbuffered::caching_note;
 use streambus_operations::{partitions, resize, topics};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::protection::Protection;
@@ -177,6 +178,10 @@ struct TopicDetails {
     settings: Option<BTreeMap<String, String>>,
     /// The replication factor that it gets once the cluster has enough nodes.
     wanted_replication_factor: Option<usize>,
+    /// Why records are synced although it sets `write.caching`, such as a node without a crash
+    /// buffer. It is left out if there is no such reason, or `settings` is null.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    write_caching_note: Option<String>,
     /// Whether the node that answers changes its replication factor.
     resizing: bool,
     /// Why that has failed.
@@ -215,12 +220,15 @@ async fn get_topic(
             .map(|one| ranges.get(one).map(|it| it.end.0 - it.start.0));
         let mut settings = None;
         let mut wanted = None;
+        let mut write_caching_note = None;
         if !session.sees_only_status
             && Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)?
         {
             wanted = client.wanted_replicas(&[&name])?.remove(&name);
             let all = client.describe_configs(&ConfigResource::Topic(name), false);
-            settings = unless_forbidden(all)?.map(|all| {
+            let all = unless_forbidden(all)?;
+            write_caching_note = caching_note(client, &topic, all.as_deref().unwrap_or_default())?;
+            settings = all.map(|all| {
                 let own = all
                     .into_iter()
                     .filter(|one| one.source == ConfigSource::Topic.code());
@@ -237,6 +245,7 @@ async fn get_topic(
             records: counts.sum::<Option<i64>>().map(Int64),
             settings,
             wanted_replication_factor: wanted,
+            write_caching_note,
             resizing: job.as_ref().is_some_and(|job| job.running),
             resize_error: job.and_then(|job| job.error),
             missing: gaps.iter().map(Missing::of).chain(lacks).collect(),

@@ -64,6 +64,7 @@ export default function Topic({ topic, tab }) {
     },
     outdated(details),
     own.resize_error && notice("bad", "The change of replicas has stopped", sentence(own.resize_error)),
+    own.write_caching_note && notice("warn", "Writes wait for the disk", own.write_caching_note),
     lagGaps.length > 0 && notice("warn", "The lag is not exact", lagGaps.join("; ")),
     stats([
       // The server counts offsets. Markers of transactions, aborted records and compacted ones have one too.
