@@ -18,7 +18,10 @@ use streambus_client::router::Topic;
 use streambus_operations::int64::Int64;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
-use streambus_proto::conditions::{APPEND_CONDITIONS, ConditionMode, asked_offset, is_condition};
+use streambus_proto::conditions::{
+    APPEND_CONDITIONS, AT_HEADER, ConditionMode, NEXT_HEADER, TAKEOVER_HEADER, asked_offset,
+    is_condition,
+};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::in_process::FIRST_WAIT_MAX;
@@ -88,6 +91,23 @@ impl RecordInput {
     fn has_condition(&self) -> bool {
         let mut names = self.headers.iter().map(|one| one.name.as_bytes());
         names.any(is_condition)
+    }
+
+    /// Why one of its conditions can't be sent through this route, which has no producer id.
+    fn needs_a_producer(&self) -> Option<String> {
+        self.headers.iter().find_map(|header| {
+            let remedy = match header.name.as_str() {
+                NEXT_HEADER => "give each record",
+                TAKEOVER_HEADER => {
+                    "send it with an idempotent Kafka producer, or claim the end of the partition with"
+                }
+                _ => return None,
+            };
+            Some(format!(
+                "has {}, which needs a producer id, and the REST API has none; {remedy} the header {AT_HEADER}",
+                header.name
+            ))
+        })
     }
 }
 
@@ -235,6 +255,9 @@ impl Demands {
                 "has a condition, and the topic checks none; set {APPEND_CONDITIONS} on it, or \
                  leave the header out"
             );
+            return Err(ApiError::bad_request(message(&why)));
+        }
+        if let Some(why) = input.needs_a_producer() {
             return Err(ApiError::bad_request(message(&why)));
         }
         if input
