@@ -323,7 +323,11 @@ fn one_topic_is_restored_under_another_name_or_up_to_a_time() {
         node.refused("backup restore --from b --topic absent")
             .contains("has absent")
     );
-    node.good("backup restore --from b --topic t --as copy");
+    let said = node
+        .good("backup restore --from b --topic t --as copy")
+        .errors;
+    let left = "groups (left out by --as); the cluster's settings (left out by --topic)";
+    assert!(said.contains(left), "{said}");
     assert_eq!(node.read("copy"), "0:a 1:b 2:mistake 3:d");
     assert_eq!(node.committed("g"), ["t-0:4"]);
 

@@ -147,12 +147,13 @@ impl RestoreBackup {
         .map_err(|error| self.explain(error))?;
         let warnings = printer.warnings.finish();
         let failures = printer.failures.finish();
+        let not_carried = self.not_carried(&report);
         print(&match self.format {
-            Format::Json => to_json(&report, &warnings, &failures),
+            Format::Json => to_json(&report, &warnings, &failures, &not_carried),
             Format::Text => to_text(&report, self.dry_run),
         })?;
         if self.format == Format::Text {
-            eprintln!("not carried: {}", not_carried(&report).join("; "));
+            eprintln!("not carried: {}", not_carried.join("; "));
         }
         if report.failures.is_empty() {
             return Ok(());
@@ -161,6 +162,29 @@ impl RestoreBackup {
             "the restore is not complete: see the {} above; the same command continues it",
             count(report.failures.len() as u64, "failure")
         )))
+    }
+
+    /// What the restore has left in the backup, and what no backup has, each with the reason.
+    fn not_carried(&self, report: &RestoreReport) -> Vec<String> {
+        let left_out = |part: Part| {
+            let name = part.name();
+            let what = match part {
+                Part::Settings => "the cluster's settings",
+                _ => name,
+            };
+            if self.skip.contains(&part) {
+                format!("{what} (left out by --skip {name})")
+            } else if self.topic.is_empty() {
+                format!("{what} (only with --bring {name})")
+            } else if part == Part::Groups {
+                format!("{what} (left out by --as)")
+            } else {
+                format!("{what} (left out by --topic)")
+            }
+        };
+        let parts = Part::ALL.into_iter();
+        let skipped = parts.filter(|part| !report.selected.contains_key(part));
+        skipped.map(left_out).chain(never_carried()).collect()
     }
 
     /// The remedy for a conflict of schemas is a command with this one's flags.
@@ -196,16 +220,6 @@ fn words(state: TopicState) -> &'static str {
     }
 }
 
-fn not_carried(report: &RestoreReport) -> Vec<String> {
-    let skipped = Part::ALL
-        .into_iter()
-        .filter(|part| !report.selected.contains_key(part));
-    skipped
-        .map(|part| format!("{} (not asked for)", part.name()))
-        .chain(never_carried())
-        .collect()
-}
-
 #[derive(Serialize)]
 struct RestoreOutput<'a> {
     id: &'a str,
@@ -213,7 +227,7 @@ struct RestoreOutput<'a> {
     tenants: usize,
     warnings: &'a [String],
     failures: &'a [String],
-    not_carried: Vec<String>,
+    not_carried: &'a [String],
     /// How many groups, users and so on the restore has selected from the backup.
     selected: BTreeMap<&'static str, usize>,
     /// How many of those it has added to the cluster.
@@ -229,7 +243,12 @@ struct TopicOutcome<'a> {
     aborted_transactions: i64,
 }
 
-fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> String {
+fn to_json(
+    report: &RestoreReport,
+    warnings: &[String],
+    failures: &[String],
+    not_carried: &[String],
+) -> String {
     let topics = report.topics.iter().map(|topic| TopicOutcome {
         name: &topic.name,
         state: words(topic.state),
@@ -248,7 +267,7 @@ fn to_json(report: &RestoreReport, warnings: &[String], failures: &[String]) -> 
         tenants: report.tenants,
         warnings,
         failures,
-        not_carried: not_carried(report),
+        not_carried,
         selected: by_name(&report.selected),
         added: by_name(&report.added),
     })
