@@ -92,6 +92,7 @@ pub fn mode(own: &ConfigMap) -> Option<CachingMode> {
 mod tests {
     use super::CachingMode::{Local, Replicas};
     use super::*;
+    use crate::layers::{Layers, map};
 
     #[test]
     fn only_topics_of_users_cache_and_only_local_needs_no_second_replica() {
@@ -118,6 +119,9 @@ mod tests {
         ] {
             assert!(SETTINGS[0].accepts(value), "{value}");
             assert_eq!(CachingMode::of(value), expected);
+            let own = map(&[(WRITE_CACHING, value)]);
+            let (shown, _) = Layers::of_file(&map(&[])).effective(&SETTINGS[0], Some(&own));
+            assert_eq!(shown, expected.map_or("false", CachingMode::value));
         }
         assert!(!SETTINGS[0].accepts("locally"));
     }

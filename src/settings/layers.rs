@@ -128,7 +128,7 @@ impl<'a> Layers<'a> {
         };
         let own = own.and_then(|own| own.get(name)).map(|value| Candidate {
             name,
-            value: value.clone(),
+            value: setting.bound.spelling(value),
             source,
         });
         own.into_iter().chain(self.of_broker(setting)).collect()

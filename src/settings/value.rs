@@ -79,6 +79,14 @@ pub enum Bound {
 }
 
 impl Bound {
+    /// An allowed value as it is shown. A word that may be typed in any case has one spelling.
+    pub(crate) fn spelling(self, value: &str) -> String {
+        match self {
+            Bound::BooleanOr(_) => value.trim().to_ascii_lowercase(),
+            _ => value.to_owned(),
+        }
+    }
+
     /// The allowed values in words. Empty if the type says enough.
     pub fn words(self, kind: Kind) -> String {
         match self {
