@@ -5,7 +5,8 @@
 //!
 //! Reads, truncations and cleanings work on a merged index as on any table. What concerns single
 //! files splits it first: deleting or rewriting some of them, and any damage. The members that are
-//! still whole then wait for a new index.
+//! still whole then wait for a new index. Those that can't be opened stay behind in a remainder
+//! (`table/merged/remainder.rs`), which is split again later.
 
 use std::path::PathBuf;
 use std::rc::Rc;
@@ -53,11 +54,15 @@ impl IndexMerge {
     }
 }
 
+/// The ranges that replace a part of a merged index, by offset, each with the number of its table
+/// among the successors.
+type PartPieces = Vec<(usize, TableRange)>;
+
 /// A running split of a merged index.
 pub(super) struct IndexSplit {
     merged: Rc<Table>,
-    /// The members that are open so far.
-    members: Vec<Rc<Table>>,
+    /// The members so far. `None` for one that can't be opened.
+    members: Vec<Option<Rc<Table>>>,
 }
 
 impl IndexSplit {
@@ -203,25 +208,31 @@ impl Lane {
         let id = job.merged.id();
         let index = job.merged.merged().expect("only an index is split");
         let Some(member) = index.members.get(job.members.len()) else {
-            let members = std::mem::take(&mut job.members);
-            self.state.borrow_mut().split_index(&job.merged, members);
+            let opened = job.members.iter().flatten().count();
+            // An index with sound pages also serves the members that can't be opened.
+            let must_stay = opened < job.members.len()
+                && (opened == 0 || job.merged.locates_all_runs(index).await);
+            let mut state = self.state.borrow_mut();
+            if must_stay {
+                state.split_again_later(id);
+            } else {
+                state.split_index(&job.merged, &job.members);
+            }
             return false;
         };
         let opened = job.merged.open_member(member).await;
-        let mut state = self.state.borrow_mut();
-        match opened {
-            Ok(table) => {
-                let stride_bytes = state.config.read_stride_bytes;
-                job.members.push(Rc::new(table.thinned(stride_bytes)));
-                true
+        if let Err(error) = &opened {
+            tracing::warn!(dir = %self.dir.display(), %error, "can't open a table of a merged index; trying again later");
+            if error.is_out_of_descriptors() {
+                self.state.borrow_mut().split_again_later(id);
+                return false;
             }
-            Err(error) => {
-                tracing::warn!(dir = %self.dir.display(), %error, "can't open a table of a merged index; trying again later");
-                state.tables.rest(id, now() + SPLIT_AGAIN_AFTER);
-                state.sweeps.repeat();
-                false
-            }
+            self.note_error(error);
         }
+        let stride_bytes = self.state.borrow().config.read_stride_bytes;
+        let table = opened.ok().map(|it| Rc::new(it.thinned(stride_bytes)));
+        job.members.push(table);
+        true
     }
 }
 
@@ -232,6 +243,50 @@ impl LiveTable {
         let ends = members.map(|member| member.entry.sequence_end);
         let sequence_end = ends.max().expect("an index has members");
         LiveTable::new(Rc::clone(merged), sequence_end, MERGES_MAX)
+    }
+
+    /// The tables that replace this merged index, and the pieces of each of its parts.
+    fn successors(
+        &self,
+        opened: &[Option<Rc<Table>>],
+        remainder_id: Option<u64>,
+    ) -> (Vec<LiveTable>, Vec<PartPieces>) {
+        let index = self.table.merged().expect("only an index is split");
+        let mut successors = Vec::new();
+        let mut pieces = vec![PartPieces::new(); self.table.footer.parts.len()];
+        let mut add_piece = |part: u32, successor: usize, range: TableRange| {
+            let pieces = pieces.get_mut(part as usize).expect("a part of the index");
+            let at = pieces.partition_point(|(_, earlier)| earlier.start <= range.start);
+            pieces.insert(at, (successor, range));
+        };
+        for (number, (table, entry)) in opened.iter().zip(self.entries()).enumerate() {
+            let Some(table) = table else { continue };
+            for (part, own) in index.parts_of(number) {
+                add_piece(part, successors.len(), TableRange::new(table, own as usize));
+            }
+            successors.push(LiveTable::stored(Rc::clone(table), &entry));
+        }
+        if let Some(id) = remainder_id {
+            let (table, origins) = self.table.remainder(opened, id);
+            let table = Rc::new(table);
+            let mut remainder = LiveTable::of_index(&table);
+            remainder.has_lost_index = true;
+            for (own, part) in (0_u32..).zip(origins) {
+                add_piece(
+                    part,
+                    successors.len(),
+                    TableRange::new(&table, own as usize),
+                );
+                if self.replaced_parts.contains(&part) {
+                    remainder.replaced_parts.insert(own);
+                }
+                if let Some(end) = self.clips.get(&part) {
+                    remainder.clips.insert(own, *end);
+                }
+            }
+            successors.push(remainder);
+        }
+        (successors, pieces)
     }
 }
 
@@ -256,24 +311,23 @@ impl State {
         self.stats.index_merges += 1;
     }
 
+    fn split_again_later(&mut self, id: u64) {
+        self.tables.rest(id, now() + SPLIT_AGAIN_AFTER);
+        self.sweeps.repeat();
+    }
+
     /// Replaces the ranges of a merged index with those of its members, unless it was deleted.
-    fn split_index(&mut self, merged: &Rc<Table>, tables: Vec<Rc<Table>>) {
+    /// `opened` has each member that could be opened. A remainder stands for the others.
+    fn split_index(&mut self, merged: &Rc<Table>, opened: &[Option<Rc<Table>>]) {
+        let is_partial = opened.iter().any(Option::is_none);
+        let remainder_id = is_partial.then(|| self.tables.take_id());
         let Some(live) = self.tables.get(merged.id()) else {
             return;
         };
         // Where logs start within the index, retention is about to delete whole members.
         let expiring_since = live.is_trimmed().then(now).or(live.expiring_since);
-        let entries = tables.iter().zip(live.entries());
-        let members = entries.map(|(table, entry)| LiveTable::stored(Rc::clone(table), &entry));
-        let mut members: Vec<LiveTable> = members.collect();
-        let index = merged.merged().expect("only an index is split");
-        let mut pieces = vec![Vec::new(); merged.footer.parts.len()];
-        for (number, table) in tables.iter().enumerate() {
-            for (part, own) in index.parts_of(number) {
-                let pieces = pieces.get_mut(part as usize).expect("a part of the index");
-                pieces.push((number, TableRange::new(table, own as usize)));
-            }
-        }
+        let (mut members, pieces) = live.successors(opened, remainder_id);
+        let tables: Vec<Rc<Table>> = members.iter().map(|it| Rc::clone(&it.table)).collect();
         let mut trimmed = Vec::new();
         for (part, pieces) in pieces.into_iter().enumerate() {
             let Some(partition) = self.partition_mut(merged.part(part).key) else {
@@ -312,7 +366,10 @@ impl State {
         for part in trimmed {
             self.tables.trim(part);
         }
-        self.sweeps.include(merged.member_ids());
+        if let Some(id) = remainder_id {
+            self.split_again_later(id);
+        }
+        self.sweeps.include(tables.iter().map(|table| table.id()));
         merged.hand_over(tables);
         self.stats.index_splits += 1;
     }

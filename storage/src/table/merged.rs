@@ -23,6 +23,7 @@ use crate::wal::record::{BLOCK_BYTES, Nonce};
 
 mod builder;
 mod reader;
+mod remainder;
 
 pub(crate) use self::builder::IndexBuilder;
 pub(crate) use self::reader::PageCache;

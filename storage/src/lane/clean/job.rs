@@ -111,7 +111,7 @@ impl CleanJob {
         let partition = state.partition(request.key)?;
         let readable = |range: &TableRange| {
             let live = state.tables.get(range.table.id());
-            live.is_some_and(|live| !live.unreadable)
+            live.is_some_and(|live| !live.unreadable && !live.is_resting())
         };
         let ranges = request.cleanable(partition);
         let is_needed = request.is_due(partition) || request.lacks_age(partition);

@@ -339,6 +339,78 @@ fn a_member_that_cannot_be_read_stays_out_of_the_next_index() {
     });
 }
 
+async fn is_readable(lane: &Rc<Lane>, key: PartitionKey, offset: Offset) -> bool {
+    match lane.read(key, offset, 1, offset.next()).unwrap() {
+        ReadPlan::Ready(_) => true,
+        ReadPlan::Cold(cold) => cold.read().await.is_ok(),
+    }
+}
+
+/// Deletes a merged index of four tables, and damages the trailers of the members in `damaged`.
+async fn lose_an_index_and_members(dir: PathBuf, damaged: &[usize]) {
+    let config = || LaneConfig {
+        memtables_kept_bytes: 0,
+        ..keyed()
+    };
+    let (lane, owner, _) = started(&dir, config()).await;
+    owner.truncates.set(true);
+    lane.tend(SIXTH_VERSION);
+    until(|| lane.state.borrow().writes_once).await;
+    load(&lane, 0..6 * FILE_BATCHES).await;
+    lane.truncate_to(key(0), Offset(15)).await.unwrap();
+    let merged = first_table(&lane);
+    let mut members = Vec::new();
+    for member in &merged.merged().unwrap().members {
+        members.push(merged.open_member(member).await.unwrap());
+    }
+    let flip_trailers = async || {
+        for table in damaged.iter().map(|number| &members[*number]) {
+            flip(table.path(), table.file_bytes - 4_090).await;
+        }
+    };
+    let damaged_entries = || {
+        let state = lane.state.borrow();
+        let all = state.tables.iter().flat_map(|live| live.entries());
+        let is_damaged = |id| damaged.iter().any(|number| members[*number].id() == id);
+        all.filter(|entry| is_damaged(entry.id)).collect::<Vec<_>>()
+    };
+    let entries = damaged_entries();
+    flip_trailers().await;
+    disk::remove_file(merged.path()).await.unwrap();
+    lane.table_files.close(merged.id());
+    drop(merged);
+    // This read finds out that the index is gone.
+    is_readable(&lane, key(1), Offset(0)).await;
+    tended(&lane, SIXTH_VERSION, 2).await;
+
+    for (number, table) in members.iter().enumerate() {
+        let is_sound = !damaged.contains(&number);
+        for part in table.footer.parts.iter().filter(|it| it.key != key(0)) {
+            for offset in [part.start, Offset(part.end.0 - 1)] {
+                let found = is_readable(&lane, part.key, offset).await;
+                assert_eq!(found, is_sound, "{damaged:?}: table {number} at {offset}");
+            }
+        }
+    }
+    assert_eq!(lane.damage().unwrap().0, damaged.len());
+    assert_eq!(damaged_entries(), entries);
+
+    // The damage was only in the reads.
+    flip_trailers().await;
+    drop(members);
+    tended(&lane, SIXTH_VERSION, 70).await;
+    consume(&lane, 0..PARTITIONS).await;
+    let lane = reopened(lane, &dir, config()).await;
+    assert_eq!(lane.ends(key(0)).unwrap().end, Offset(15));
+}
+
+#[test]
+fn sound_members_stay_readable_if_their_index_and_other_members_are_damaged() {
+    for damaged in [&[1][..], &[1, 2], &[0, 3]] {
+        simulated(move |dir| lose_an_index_and_members(dir, damaged));
+    }
+}
+
 #[test]
 fn a_truncation_within_an_index_outlasts_it() {
     in_both_worlds(0..1, |dir| async move {

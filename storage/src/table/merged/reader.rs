@@ -158,6 +158,9 @@ impl Table {
         index: &MergedIndex,
         bytes: &Range<u64>,
     ) -> Result<Vec<LocatedRun>, StorageError> {
+        if index.is_remainder() {
+            return Err(Box::pin(self.remainder_error(index)).await);
+        }
         let starts = &index.page_starts;
         let first = starts.partition_point(|start| *start <= bytes.start) - 1;
         let end = starts.partition_point(|start| *start < bytes.end);
@@ -263,14 +266,24 @@ impl Table {
             for member in &index.members {
                 file.footer_of(member).await?;
             }
-            let count = index.page_starts.len();
-            for first in (0..count).step_by(PAGES_VERIFIED_AT_ONCE) {
-                let end = count.min(first + PAGES_VERIFIED_AT_ONCE);
-                self.read_pages(index, first..end).await?;
-            }
-            Ok(())
+            self.verify_pages(index).await
         };
         // Without a file descriptor, the next pass checks it.
         let _ = verified.await.or_else(|error| self.note_unusable(error));
+    }
+
+    async fn verify_pages(&self, index: &MergedIndex) -> Result<(), StorageError> {
+        let count = index.page_starts.len();
+        for first in (0..count).step_by(PAGES_VERIFIED_AT_ONCE) {
+            let end = count.min(first + PAGES_VERIFIED_AT_ONCE);
+            self.read_pages(index, first..end).await?;
+        }
+        Ok(())
+    }
+
+    /// Whether reads find each run of its index without opening a member.
+    pub(crate) async fn locates_all_runs(&self, index: &MergedIndex) -> bool {
+        !index.is_remainder()
+            && (index.rebuilt.get().is_some() || self.verify_pages(index).await.is_ok())
     }
 }
