@@ -3,7 +3,12 @@
 //! 1. Each core replays the crash buffers of its lanes, when it opens them.
 //! 2. The controller learns of the topics that may have lost records, and begins new leader epochs.
 //! 3. The marks and the buffers are removed. Only then does the node serve.
+//!
+//! The buffer of a lane whose disk is away counts as lost in step 2, because it may not last until
+//! the disk is back. But it stays, with its mark, for the first start that opens the lane. Nothing
+//! writes to the lane before that, so the replay is the same as if the last commits had ended.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -27,13 +32,20 @@ pub(super) struct CachedWrites {
     tmpfs: Option<PathBuf>,
     /// The number of crash buffers that the cores have replayed.
     replayed: AtomicUsize,
+    /// For each lane with a buffer, whether it is open and needs the buffer no more.
+    opened_lanes: BTreeMap<u16, AtomicBool>,
     is_settled: AtomicBool,
 }
 
 impl CachedWrites {
     pub(super) fn find(config: &Config) -> Result<CachedWrites, DiskError> {
         let marks = LeftMarks::of(Path::new(&config.data.dir))?;
+        let lanes = marks
+            .buffers()
+            .map(|(lane, ..)| (lane, AtomicBool::new(false)));
+        let opened_lanes = lanes.collect();
         Ok(CachedWrites {
+            opened_lanes,
             is_settled: AtomicBool::new(marks.is_empty()),
             marks,
             tmpfs: config.storage.crash_buffer_dir.as_ref().map(PathBuf::from),
@@ -75,7 +87,29 @@ impl CachedWrites {
                 );
             }
         }
+        if let Some(is_open) = self.opened_lanes.get(&number) {
+            is_open.store(true, Ordering::Release);
+        }
         Ok(opened)
+    }
+
+    /// The ids of the buffers that still exist, and whose lanes this start has not opened.
+    fn waiting_buffers(&self) -> Vec<u64> {
+        let mut waiting = Vec::new();
+        for (lane, id, mark) in self.marks.buffers() {
+            let is_gone = || {
+                let found = SurvivingMemory::find(self.tmpfs.as_deref(), id, &mark);
+                matches!(found, Ok(None))
+            };
+            if !self.opened_lanes[&lane].load(Ordering::Acquire) && !is_gone() {
+                tracing::warn!(
+                    lane,
+                    "the crash buffer of an offline lane is kept; to get its records, start the node with the disk before the machine restarts"
+                );
+                waiting.push(id);
+            }
+        }
+        waiting
     }
 
     /// Reports the topics that may have lost records, and removes what the last process has left.
@@ -97,7 +131,7 @@ impl CachedWrites {
         for topics in topics.chunks(TOPICS_MAX).map(<[_]>::to_vec) {
             submit(LoseCache { node, topics }.into()).await?;
         }
-        let removed = self.marks.remove().await;
+        let removed = self.marks.remove(&self.waiting_buffers()).await;
         removed.map_err(|error| format!("{error}; check the disk, and start the node again"))?;
         // These are the buffers of this node, and those of nodes whose directories were deleted.
         SurvivingMemory::remove_orphans(self.tmpfs.as_deref());

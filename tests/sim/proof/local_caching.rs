@@ -4,13 +4,14 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use streambus_planted::plant;
-use streambus_shards::sim::Kill;
+use streambus_shards::sim::{Kill, World};
 use streambus_shards::sleep;
-use streambus_tests::cluster::DATA_DIR;
+use streambus_tests::cluster::{DATA_DIR, Node};
 use streambus_tests::history::Acks;
 
 use crate::caching::{ALL, LOSSES, MOMENT, transaction};
-use crate::rig::{Rig, clustered_with, rigged_with};
+use crate::disks::{SECOND, with_two_disks};
+use crate::rig::{Rig, clustered_with, one_lane, rigged_with, run_rig};
 
 /// Longer than a core takes to notice that its buffer is gone, or that it can have one.
 const CHECKED: Duration = Duration::from_secs(2);
@@ -148,6 +149,56 @@ fn an_older_copy_of_the_disk_counts_as_a_power_failure() {
 fn a_replay_onto_another_state_is_found() {
     plant(Some("replay-onto-another-state"));
     alone(the_disk_goes_back);
+}
+
+/// Kills all nodes while node 0 has acknowledged records only in its crash buffers. It then starts
+/// twice without its second disk, and once with it.
+async fn a_disk_is_away_after_a_kill(rig: Rc<Rig>, others_move_on: bool) {
+    let disk = rig.world.disk(rig.node.host());
+    rig.move_to_disk(vec![0], SECOND).await;
+    sleep(Duration::from_secs(7)).await;
+    disk.slow(rig.node.lane_dir(1), 100_000);
+    rig.write_unsynced(&[0]).await;
+    rig.kill_processes();
+    let unmounted = disk.back_up(SECOND);
+    disk.lose_files(SECOND);
+    rig.start_all();
+    rig.node.ready().await.unwrap();
+    sleep(CHECKED).await;
+    assert!(rig.node.has_failed_disk() && rig.node.stop().await);
+    assert_eq!(rig.restart().await, Ok(()));
+    sleep(CHECKED).await;
+    if others_move_on {
+        rig.write(30).await;
+    }
+    rig.node.kill(Kill::Process);
+    disk.restore(&unmounted);
+    assert_eq!(rig.restart().await, Ok(()));
+    sleep(Duration::from_mins(1)).await;
+    assert!(
+        rig.records(1_000).await.contains(&(2, 30)),
+        "a needless loss"
+    );
+    rig.verify().await;
+    assert!(rig.node.stop().await);
+    assert_eq!(rig.buffer_bytes(), 0);
+}
+
+#[test]
+fn a_crash_buffer_waits_for_the_disk_of_its_lane() {
+    for (count, replicas) in [(1, 1), (3, 1), (3, 3)] {
+        let nodes = move |world: &World| match count {
+            1 => with_two_disks(vec![Node::new(world, one_lane, 0)]),
+            _ => with_two_disks(Node::cluster(world, one_lane, 3)),
+        };
+        run_rig(0, nodes, replicas, configs(), move |rig| async move {
+            if count > 1 {
+                rig.move_to(&[0, 1, 2][..replicas.unsigned_abs().into()])
+                    .await;
+            }
+            after_synced_records(rig, |rig| a_disk_is_away_after_a_kill(rig, replicas > 1)).await;
+        });
+    }
 }
 
 async fn the_tmpfs_is_emptied_and_full(rig: Rc<Rig>) {

@@ -1,6 +1,7 @@
 //! The marks of `write.caching` as files, and what they tell a start.
 //!
-//! A mark is an empty file in `caching/` of the data directory. A clean stop leaves none.
+//! A mark is an empty file in `caching/` of the data directory. A clean stop leaves only those of
+//! offline lanes.
 //!
 //! | Name | Says |
 //! |---|---|
@@ -144,14 +145,18 @@ impl LeftMarks {
         lost.collect::<BTreeSet<_>>().into_iter().collect()
     }
 
-    /// Removes the marks. Call this once the controller knows of the lost topics.
+    /// Removes the marks, except those of the buffers with these ids. Call this once the controller
+    /// knows of the lost topics.
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn remove(&self) -> Result<(), DiskError> {
+    pub async fn remove(&self, kept_buffers: &[u64]) -> Result<(), DiskError> {
         // Topics go first. Their marks must not outlast that of a buffer which is missing.
         for of_buffers in [false, true] {
-            let is_due = |mark: &Mark| matches!(mark, Mark::Buffer { .. }) == of_buffers;
+            let is_due = |mark: &Mark| match mark {
+                Mark::Topic { .. } => !of_buffers,
+                Mark::Buffer { id, .. } => of_buffers && !kept_buffers.contains(id),
+            };
             let due: Vec<_> = self.marks.iter().filter(|(mark, _)| is_due(mark)).collect();
             for (_, name) in &due {
                 disk::remove_file(&self.directory.join(name)).await?;
