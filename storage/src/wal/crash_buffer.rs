@@ -59,7 +59,8 @@ pub(crate) type BufferedBatch = (BatchPlace, Vec<u8>);
 
 /// The crash buffer of a lane.
 ///
-/// Invariant: the WAL ends where the header says, or one commit of the header's run later.
+/// Invariant: the WAL ends where the header says, or one commit of the header's run later. Once
+/// the buffer is retired, the WAL ends there or anywhere later.
 #[derive(Debug)]
 pub(crate) struct CrashBuffer {
     memory: SurvivingMemory,
@@ -100,15 +101,16 @@ impl CrashBuffer {
         if memory.word(FORMAT_AT) != FORMAT || memory.word(NONCE_AT) != nonce.0 {
             return None;
         }
-        let replay_from = match memory.word(REPLAY_FROM_AT) {
-            RETIRED => return Some((buffer, Vec::new())),
-            NOT_REPLAYED => end.commit_id,
-            earlier => earlier,
-        };
-        let mut is_same_state = buffer.was_written_at(end);
+        let noted_from = memory.word(REPLAY_FROM_AT);
+        let mut is_same_state = buffer.was_written_at(end, noted_from == RETIRED);
         if planted::on("replay-onto-another-state") {
             is_same_state = true;
         }
+        let replay_from = match noted_from {
+            RETIRED => return is_same_state.then(|| (buffer, Vec::new())),
+            NOT_REPLAYED => end.commit_id,
+            earlier => earlier,
+        };
         let mut batches = is_same_state.then(|| buffer.entries()).flatten()?;
         batches.retain(|(place, _)| place.commit_id >= replay_from);
         // A replay uses up commit ids. If it is interrupted, the next one needs the same batches.
@@ -129,10 +131,13 @@ impl CrashBuffer {
         })
     }
 
-    fn was_written_at(&self, end: DurableEnd) -> bool {
+    /// Whether a WAL that ends at `end` has each commit that the buffer has seen end.
+    fn was_written_at(&self, end: DurableEnd, is_retired: bool) -> bool {
         let (commit_id, last_run) = halves(self.memory.word(WAL_END_AT));
         match halves(end.commit_id).1.wrapping_sub(commit_id) {
             0 => end.last_run.is_none_or(|run| run == last_run),
+            // The WAL goes on without a retired buffer. An older copy of it ends earlier.
+            ahead if is_retired => ahead.cast_signed() > 0,
             // The process ended while that commit was being written.
             1 => end.last_run.map(u64::from) == Some(self.memory.word(RUN_AT)),
             _ => false,

@@ -170,6 +170,24 @@ fn a_buffer_is_not_replayed_onto_another_lane_or_state() {
 }
 
 #[test]
+fn a_retired_buffer_fits_a_later_state_of_its_lane_but_no_earlier_one() {
+    on_a_host(async || {
+        let (lane, _) = opened(DIR).await;
+        attach(&lane, 1).await;
+        assert!(buffered(&lane, key(0), &batch(1, 5, b"tick")));
+        drop(lane);
+        let wal = Path::new(DIR).join(names::wal(1));
+        let earlier = disk::read_file(&wal).await.unwrap();
+        assert_eq!(replayed(DIR, 1).await.2, Some(1));
+        commit_without_a_buffer(2).await;
+        assert_eq!(replayed(DIR, 1).await.2, Some(0));
+        disk::replace_file(&wal, earlier).await.unwrap();
+        let (lane, _, batches) = replayed(DIR, 1).await;
+        assert_eq!((batches, end_of(&lane, 0)), (None, 0));
+    });
+}
+
+#[test]
 fn a_buffer_keeps_its_bytes_and_no_bytes_are_too_much() {
     on_a_host(async || {
         let nonce = Nonce(3);
