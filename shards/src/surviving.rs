@@ -82,7 +82,7 @@ impl SurvivingMemory {
 
     /// Finds the memory that an earlier process has left. The caller must hold the lock of the data
     /// directory with `owner`. If that is a copy of the original directory, the result is a copy
-    /// too, and its changes do not survive. Blocks, so use it only at a start.
+    /// too, which that directory owns. Blocks, so use it only at a start.
     ///
     /// # Errors
     /// If the memory may exist, but can't be mapped.

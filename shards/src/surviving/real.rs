@@ -2,6 +2,9 @@
 //!
 //! Other users can create names in `/dev/shm`. So no link is followed, no existing file is taken as
 //! a new one, and no file of another user is read.
+//!
+//! A copy of the owner's directory must not change the original's memory. It gets a copy of the
+//! file, `streambus-ID-DEVICE-INODE`, which is named after that directory.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Read, Write};
@@ -85,18 +88,32 @@ pub(super) fn create(
     if disk::space(directory).is_ok_and(|(all, free)| all > 0 && free < size) {
         return Err(failed(io::Error::from_raw_os_error(libc::ENOSPC)));
     }
-    let path = directory.join(file_name(id));
+    let zeros = io::repeat(0).take(bytes as u64);
+    create_at(directory.join(file_name(id)), owner, zeros).map_err(failed)
+}
+
+fn create_at(path: PathBuf, owner: &Path, content: impl Read) -> io::Result<MappedMemory> {
     let mut options = OpenOptions::new();
     options.read(true).write(true).create_new(true).mode(0o600);
-    let file = options.open(&path).map_err(failed)?;
-    match fill(&file, owner, bytes).and_then(|()| map(&file, true)) {
+    let file = options.open(&path)?;
+    match fill(&file, owner, content).and_then(|()| map(&file, true)) {
         Ok(map) => Ok(MappedMemory { map, file, path }),
         Err(error) => {
             // If the file stays, the next start finds it as an orphan.
             let _ = fs::remove_file(&path);
-            Err(failed(error))
+            Err(error)
         }
     }
+}
+
+/// Creates a file with these bytes. It gets its name only when it is whole.
+fn copy_to(path: PathBuf, owner: &Path, bytes: &[u8]) -> io::Result<MappedMemory> {
+    let unfinished = path.with_extension("new");
+    // A process that was killed here has left one. If that stays, the creation fails.
+    let _ = fs::remove_file(&unfinished);
+    let copy = create_at(unfinished, owner, bytes)?;
+    fs::rename(&copy.path, &path)?;
+    Ok(MappedMemory { path, ..copy })
 }
 
 /// Whether `/dev/shm` is the one that a container's runtime has mounted, by the text of
@@ -112,10 +129,10 @@ pub(super) fn ends_with_container(mounts: &str, is_in_pod: bool) -> bool {
 
 /// Locks a new file and writes all its pages, because a full tmpfs answers the first use of a
 /// mapped page with SIGBUS.
-fn fill(mut file: &File, owner: &Path, bytes: usize) -> io::Result<()> {
+fn fill(mut file: &File, owner: &Path, mut content: impl Read) -> io::Result<()> {
     file.try_lock()?;
     file.write_all(&Label::new(owner)?.encode())?;
-    io::copy(&mut io::repeat(0).take(bytes as u64), &mut file).map(drop)
+    io::copy(&mut content, &mut file).map(drop)
 }
 
 fn map(file: &File, is_shared: bool) -> io::Result<MmapMut> {
@@ -137,7 +154,7 @@ pub(super) fn find(
     owner: &Path,
 ) -> Result<Option<MappedMemory>, SurvivalError> {
     for directory in searched(chosen) {
-        let found = find_at(directory.join(file_name(id)), owner);
+        let found = find_in(directory, id, owner);
         if let Some(memory) = found.map_err(|error| failure(Some(directory), error))? {
             return Ok(Some(memory));
         }
@@ -145,20 +162,34 @@ pub(super) fn find(
     Ok(None)
 }
 
-fn find_at(path: PathBuf, owner: &Path) -> io::Result<Option<MappedMemory>> {
-    let directory = owner.parent().unwrap_or(owner).metadata()?;
-    // Root may start a node that has run as the user of its data directory.
-    let Some((file, label)) = open(&path, &[own_user(), directory.uid()])? else {
-        return Ok(None);
-    };
-    let is_own = label.directory == DirectoryId::of(&directory);
-    // The kernel releases the lock of a killed process late, which must not stop the owner.
-    // For a copy of the data directory, the lock means that the original runs.
-    if file.try_lock().is_err() && !is_own {
-        return Ok(None);
+fn find_in(tmpfs: &Path, id: u64, owner: &Path) -> io::Result<Option<MappedMemory>> {
+    let facts = owner.parent().unwrap_or(owner).metadata()?;
+    let directory = DirectoryId::of(&facts);
+    let DirectoryId { device, inode } = directory;
+    let of_copy = tmpfs.join(format!("{}-{device:x}-{inode:x}", file_name(id)));
+    for path in [of_copy.clone(), tmpfs.join(file_name(id))] {
+        // Root may start a node that has run as the user of its data directory.
+        let Some((file, label)) = open(&path, &[own_user(), facts.uid()])? else {
+            continue;
+        };
+        let is_own = label.directory == directory;
+        // The kernel releases the lock of a killed process late, which must not stop the owner.
+        // For a copy of the data directory, the lock means that the original runs.
+        if file.try_lock().is_err() && !is_own {
+            return Ok(None);
+        }
+        let map = map(&file, is_own)?;
+        if !is_own {
+            match copy_to(of_copy, owner, &map) {
+                Ok(copy) => return Ok(Some(copy)),
+                Err(error) => {
+                    tracing::warn!(file = %path.display(), %error, "a crash buffer can't be copied for this copy of its data directory, so a crash during this start counts as a power failure")
+                }
+            }
+        }
+        return Ok(Some(MappedMemory { map, file, path }));
     }
-    let map = map(&file, is_own)?;
-    Ok(Some(MappedMemory { map, file, path }))
+    Ok(None)
 }
 
 fn own_user() -> u32 {

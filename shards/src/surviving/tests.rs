@@ -99,7 +99,14 @@ fn a_copy_of_the_owner_gets_a_copy_of_surviving_memory_that_nobody_uses() {
     let mut copied = machine.find(&copy).unwrap();
     assert_eq!(copied.word(8), 7);
     copied.publish(8, 9);
-    assert_eq!(machine.find(&machine.owner()).unwrap().word(8), 7);
+    drop(copied);
+    // The copy has its changes after a second kill, also while the original runs.
+    let original = machine.find(&machine.owner()).unwrap();
+    assert_eq!(original.word(8), 7);
+    assert_eq!(machine.find(&copy).map(|it| it.word(8)), Some(9));
+    // The copy's owner does not exist, so only the original stays.
+    assert!(machine.is_kept());
+    assert_eq!(fs::read_dir(machine.tmpfs.path()).unwrap().count(), 1);
 }
 
 #[test]
