@@ -56,9 +56,10 @@ enum MemoryHandle {
 }
 
 impl SurvivingMemory {
-    /// Creates zeroed memory that only this user may read. All its pages exist on return. Create
-    /// the file `owner` afterwards; its directory must exist. Without a `directory`, `/dev/shm` is
-    /// used unless it ends with a container.
+    /// Creates zeroed memory that only this user may read. All its pages exist on return, and are
+    /// locked against swapping if the process may do that. Create the file `owner` afterwards; its
+    /// directory must exist. Without a `directory`, `/dev/shm` is used unless it ends with a
+    /// container.
     ///
     /// # Errors
     /// [`SurvivalError`]. Nothing is left behind.

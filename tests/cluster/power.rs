@@ -86,12 +86,16 @@ fn tmpfs() -> TempDir {
     tempfile::tempdir_in("/dev/shm").unwrap()
 }
 
-fn start_with_buffers_in(tmpfs: &Path, data: &Path) -> Broker {
+fn with_buffers_in(tmpfs: &Path) -> [(&str, &str); 2] {
     let folder = (
         "STREAMBUS_STORAGE__CRASH_BUFFER_DIR",
         tmpfs.to_str().unwrap(),
     );
-    Broker::start(data, &[SETTINGS[0], folder])
+    [SETTINGS[0], folder]
+}
+
+fn start_with_buffers_in(tmpfs: &Path, data: &Path) -> Broker {
+    Broker::start(data, &with_buffers_in(tmpfs))
 }
 
 fn buffers_in(tmpfs: &Path) -> usize {
@@ -203,8 +207,15 @@ fn a_crash_buffer_survives_kills_and_goes_with_its_data_directory() {
     start_with_buffers_in(tmpfs.path(), other.path()).stop();
     assert_eq!(buffers_in(tmpfs.path()), 1);
     drop(data);
-    start_with_buffers_in(tmpfs.path(), other.path()).stop();
+    let logs = tempfile::tempdir().unwrap();
+    let log = logs.path().join("log");
+    Broker::start_logged(other.path(), &with_buffers_in(tmpfs.path()), &log).stop();
     assert_eq!(buffers_in(tmpfs.path()), 0);
+    assert!(
+        fs::read_to_string(log)
+            .unwrap()
+            .contains("deleted a crash buffer")
+    );
 }
 
 #[test]

@@ -89,7 +89,12 @@ pub(super) fn create(
         return Err(failed(io::Error::from_raw_os_error(libc::ENOSPC)));
     }
     let zeros = io::repeat(0).take(bytes as u64);
-    create_at(directory.join(file_name(id)), owner, zeros).map_err(failed)
+    let memory = create_at(directory.join(file_name(id)), owner, zeros).map_err(failed)?;
+    // The kernel may swap the pages of a tmpfs out, and a core would then wait for the disk.
+    if let Err(error) = memory.map.lock() {
+        tracing::warn!(file = %memory.path.display(), %error, "a crash buffer can't be locked in memory, so it may be swapped out; raise `ulimit -l`, or use no swap");
+    }
+    Ok(memory)
 }
 
 fn create_at(path: PathBuf, owner: &Path, content: impl Read) -> io::Result<MappedMemory> {
@@ -236,7 +241,7 @@ pub(super) fn remove_orphans(chosen: Option<&Path>) {
             && label.is_orphan()
             && fs::remove_file(&path).is_ok()
         {
-            tracing::debug!(file = %path.display(), "freed memory that an earlier process has left");
+            tracing::info!(file = %path.display(), mark = %label.owner.display(), "deleted a crash buffer whose mark is gone");
         }
     }
 }

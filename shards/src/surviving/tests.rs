@@ -73,6 +73,19 @@ fn surviving_memory_is_private_and_stays_until_it_is_removed() {
 }
 
 #[test]
+fn surviving_memory_is_not_swapped_out() {
+    let machine = Machine::new();
+    let _memory = machine.create().unwrap();
+    let maps = fs::read_to_string("/proc/self/smaps").unwrap();
+    let (_, own) = maps.split_once(machine.file().to_str().unwrap()).unwrap();
+    let flags = own
+        .lines()
+        .find(|line| line.starts_with("VmFlags:"))
+        .unwrap();
+    assert!(flags.split(' ').any(|flag| flag == "lo"), "{flags}");
+}
+
+#[test]
 fn surviving_memory_follows_no_link() {
     let machine = Machine::new();
     drop(machine.create().unwrap());
