@@ -290,3 +290,68 @@ fn writes_that_go_together_reach_their_own_readers_whatever_happens_to_the_other
     };
     crate::run_alone(test).unwrap();
 }
+
+/// Sends messages as a connection sends responses. Returns what the outbox has taken of each.
+async fn write_each_together(stream: Stream, messages: Vec<[Buf; 2]>) -> io::Result<Vec<usize>> {
+    let mut taken = Vec::new();
+    for slices in messages {
+        let (together, mut written) = stream.write_together(&slices).await;
+        taken.push(together);
+        while !written.all(&slices) {
+            stream.write(&slices, &mut written).await?;
+        }
+    }
+    Ok(taken)
+}
+
+#[test]
+fn writes_that_go_together_keep_their_order_when_they_are_cut_short_or_a_peer_has_closed() {
+    const MESSAGE_BYTES: usize = 60_000;
+    // No two places within 251 bytes of a stream, and no two streams, have the same byte.
+    let bytes_of = |stream: usize| -> Vec<u8> {
+        let byte = |at: usize| u8::try_from((at + stream) % 251).unwrap();
+        (0..8 * MESSAGE_BYTES).map(byte).collect()
+    };
+    let test = async {
+        let has_ring = !crate::file_threads::FileThreads::are_used();
+        if has_ring {
+            crate::uring::Uring::current().await.unwrap();
+        }
+        let mut ends = Vec::new();
+        for _ in 0..8 {
+            ends.push(connected().await);
+        }
+        let mut writers = Vec::new();
+        let mut readers = Vec::new();
+        for (number, (near, far)) in ends.into_iter().enumerate() {
+            let Ends::Real(real) = &near.0 else {
+                panic!("a simulated socket");
+            };
+            // A message does not fit, so the kernel takes only its beginning.
+            real.socket().set_send_buffer_size(8 << 10).unwrap();
+            let message = |bytes: &[u8]| {
+                let (head, body) = bytes.split_at(7);
+                [head.to_vec(), body.to_vec()].map(Buf::from)
+            };
+            let messages = bytes_of(number)
+                .chunks(MESSAGE_BYTES)
+                .map(message)
+                .collect();
+            writers.push(spawn(write_each_together(near, messages)));
+            // The first peer closes.
+            if number > 0 {
+                readers.push(spawn(async move { read_all(&far).await.unwrap() }));
+            }
+        }
+        let refused = writers.remove(0).await.unwrap_err().kind();
+        assert!([ErrorKind::BrokenPipe, ErrorKind::ConnectionReset].contains(&refused));
+        let mut taken = Vec::new();
+        for (number, (writer, reader)) in (1..).zip(writers.into_iter().zip(readers)) {
+            taken.extend(writer.await.unwrap());
+            assert!(reader.await == bytes_of(number), "stream {number}");
+        }
+        let has_short = taken.iter().any(|it| (1..MESSAGE_BYTES).contains(it));
+        assert_eq!(has_short, has_ring, "{taken:?}");
+    };
+    crate::run_alone(test).unwrap();
+}
