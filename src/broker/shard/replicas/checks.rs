@@ -403,18 +403,9 @@ impl LogChecks {
         let Err(refusal) = controller.submit(command).await else {
             return self.log_successions(changes);
         };
+        // An outdated request needs no pause, because the next check has newer metadata.
         if refusal.code != ErrorCode::InvalidUpdateVersion {
-            return sleep(RECHECK_INTERVAL).await;
-        }
-        // A controller of an earlier release refuses even the current partition epoch.
-        for change in changes {
-            let key = change.key();
-            let epoch = self
-                .image
-                .with(|image| Some(image.place(key)?.partition_epoch));
-            if epoch == Some(change.partition_epoch) {
-                self.begin_leading(key);
-            }
+            sleep(RECHECK_INTERVAL).await;
         }
     }
 
