@@ -12,6 +12,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use streambus_planted as planted;
 use streambus_shards::{Buf, DiskError, File, OpenOptions, disk, now, yield_if_needed};
 
 use super::Lane;
@@ -223,7 +224,11 @@ impl Lane {
         let opened = job.merged.open_member(member).await;
         if let Err(error) = &opened {
             tracing::warn!(dir = %self.dir.display(), %error, "can't open a table of a merged index; trying again later");
-            if error.is_out_of_descriptors() {
+            let mut gives_up = error.is_out_of_descriptors();
+            if planted::on("split-all-or-nothing") {
+                gives_up = true;
+            }
+            if gives_up {
                 self.state.borrow_mut().split_again_later(id);
                 return false;
             }

@@ -201,6 +201,13 @@ fn a_crash_buffer_waits_for_the_disk_of_its_lane() {
     }
 }
 
+#[test]
+#[should_panic(expected = "a needless loss")]
+fn a_dropped_buffer_is_found() {
+    plant(Some("drop-a-waiting-buffer"));
+    a_crash_buffer_waits_for_the_disk_of_its_lane();
+}
+
 async fn the_tmpfs_is_emptied_and_full(rig: Rc<Rig>) {
     let host = rig.node.host();
     rig.world.fill_tmpfs(host, true);

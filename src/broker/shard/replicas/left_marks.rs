@@ -150,7 +150,10 @@ impl LeftMarks {
     ///
     /// # Errors
     /// If the disk fails.
-    pub async fn remove(&self, kept_buffers: &[u64]) -> Result<(), DiskError> {
+    pub async fn remove(&self, mut kept_buffers: &[u64]) -> Result<(), DiskError> {
+        if planted::on("drop-a-waiting-buffer") {
+            kept_buffers = &[];
+        }
         // Topics go first. Their marks must not outlast that of a buffer which is missing.
         for of_buffers in [false, true] {
             let is_due = |mark: &Mark| match mark {

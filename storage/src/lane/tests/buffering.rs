@@ -183,8 +183,15 @@ fn a_retired_buffer_fits_a_later_state_of_its_lane_but_no_earlier_one() {
         assert_eq!(replayed(DIR, 1).await.2, Some(0));
         disk::replace_file(&wal, earlier).await.unwrap();
         let (lane, _, batches) = replayed(DIR, 1).await;
-        assert_eq!((batches, end_of(&lane, 0)), (None, 0));
+        assert_eq!((batches, end_of(&lane, 0)), (None, 0), "an older lane fits");
     });
+}
+
+#[test]
+#[should_panic(expected = "an older lane fits")]
+fn a_retired_buffer_that_fits_any_state_is_found() {
+    streambus_planted::plant(Some("replay-onto-another-state"));
+    a_retired_buffer_fits_a_later_state_of_its_lane_but_no_earlier_one();
 }
 
 #[test]

@@ -412,6 +412,13 @@ fn sound_members_stay_readable_if_their_index_and_other_members_are_damaged() {
 }
 
 #[test]
+#[should_panic(expected = "table 0 at 0")]
+fn a_split_that_gives_up_is_found() {
+    streambus_planted::plant(Some("split-all-or-nothing"));
+    simulated(|dir| lose_an_index_and_members(dir, &[1]));
+}
+
+#[test]
 fn a_truncation_within_an_index_outlasts_it() {
     in_both_worlds(0..1, |dir| async move {
         let (lane, owner, _) = started(&dir, keyed()).await;
