@@ -3,38 +3,35 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use streambus_broker_kafka::access::{Operation, ResourceName};
+use streambus_broker_kafka::access::Operation;
 use streambus_broker_kafka::call::Call;
-use streambus_broker_kafka::call::views::{IS_A_VIEW, Resolved};
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_broker_shard::cut::Cut;
 use streambus_metadata::commands::PrepareRewind;
-use streambus_metadata::{Command, Refusal, TopicOrView};
+use streambus_metadata::{Command, Refusal, Topic};
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::inserted::Inserted;
 use streambus_proto::messages::take_cut_response::{CutOffset, CutPartition, CutTopic};
 use streambus_proto::messages::{
     PrepareRewindRequest, PrepareRewindResponse, TakeCutRequest, TakeCutResponse,
 };
 
-/// Resolved topics and views by their stored names.
-type ResolvedTopics = BTreeMap<String, Resolved>;
+/// Resolved topics by their stored names.
+type ResolvedTopics = BTreeMap<String, Rc<Topic>>;
 
-/// `TakeCut`: the ends of these topics, and the offsets that transactional groups have in them.
+/// `TakeCut`: the ends of these topics, and the offsets that transactional groups have in them and
+/// in their views.
 pub(crate) async fn take_cut(
     call: &Call,
     request: &TakeCutRequest<'_>,
 ) -> Result<TakeCutResponse<'static>, CloseReason> {
     let taken: Result<_, Refusal> = async {
         let topics = resolve(call, request).await?;
-        let bases = topics.values().map(Resolved::base);
-        let bases: BTreeMap<_, _> = bases.map(|base| (&base.name, base)).inserted();
-        let bases: Vec<_> = bases.into_values().cloned().collect();
-        let views = topics.values().filter_map(Resolved::view);
-        let views: Vec<_> = views.map(|view| Rc::clone(&view.name)).collect();
-        let cut = call.cuts().take(&bases, &views).await?;
-        Ok(described(call, &topics, cut).await)
+        let all: Vec<_> = topics.values().cloned().collect();
+        let views = call.cuts().views_of(&all);
+        let stored: Vec<_> = views.keys().cloned().collect();
+        let cut = call.cuts().take(&all, &stored).await?;
+        Ok(described(call, &topics, &views, cut).await)
     }
     .await;
     Ok(taken.unwrap_or_else(|refusal| TakeCutResponse {
@@ -49,47 +46,37 @@ async fn resolve(call: &Call, request: &TakeCutRequest<'_>) -> Result<ResolvedTo
     let mut steps = Steps::default();
     for name in &request.topics {
         steps.next().await;
-        let topic = readable(call, &name)
+        let topic = call
+            .resolve(Operation::Read, &*name)
             .map_err(|code| Refusal::new(code, format!("topic {name:.255} cannot be read")))?;
         // Every transaction with offsets has a partition of the groups, in any tenant.
-        if topic.base().is_internal() {
+        if topic.is_internal() {
             let message = format!("{name} belongs to the coordinators; leave it out");
             return Err(Refusal::new(ErrorCode::InvalidTopicException, message));
         }
-        topics.insert(topic.stored_name().to_string(), topic);
+        topics.insert(topic.name.to_string(), topic);
     }
     Ok(topics)
 }
 
-/// A cut of a view is one of its base, so it needs the right to read both. The view's owner does
-/// not matter: a backup must also carry the offsets in a view that serves nothing.
-fn readable(call: &Call, name: &str) -> Result<Resolved, ErrorCode> {
-    match call.resolve(Operation::Read, name) {
-        Ok(topic) => Ok(TopicOrView::from(&topic).into()),
-        Err(IS_A_VIEW) => {
-            let view = call.resolve_with_views(Operation::Describe, name)?;
-            let base = ResourceName::Topic(call.name_of(view.base()));
-            call.authorize(Operation::Read, base)?;
-            Ok(view)
-        }
-        Err(code) => Err(code),
-    }
-}
-
-async fn described(call: &Call, topics: &ResolvedTopics, cut: Cut) -> TakeCutResponse<'static> {
+async fn described(
+    call: &Call,
+    topics: &ResolvedTopics,
+    views: &BTreeMap<Rc<str>, String>,
+    cut: Cut,
+) -> TakeCutResponse<'static> {
     let mut steps = Steps::default();
     let mut described = Vec::new();
     let mut offsets = Vec::new();
-    for found in topics.values() {
-        let topic = found.base();
+    for topic in topics.values() {
         let partitions = cut.ends_of(topic).map(|end| CutPartition {
             high_watermark: end.high_watermark,
             last_stable_offset: end.last_stable_offset,
             has_transactions: end.has_transactions,
         });
         described.push(CutTopic {
-            name: call.resolved_name(found).to_owned().into(),
-            topic_id: found.id(),
+            name: call.name_of(topic).to_owned().into(),
+            topic_id: topic.id,
             is_mirror: call.mirrors().state(topic).is_mirror(),
             partitions: partitions.collect(),
         });
@@ -97,15 +84,16 @@ async fn described(call: &Call, topics: &ResolvedTopics, cut: Cut) -> TakeCutRes
     }
     for one in cut.offsets {
         steps.next().await;
-        let (Some((tenant, group)), Some(topic)) =
-            (call.cuts().shown_group(&one.group), topics.get(&one.topic))
+        let topic = topics.get(&one.topic).map(|topic| call.name_of(topic));
+        let topic = topic.or_else(|| views.get(one.topic.as_str()).map(String::as_str));
+        let (Some((tenant, group)), Some(topic)) = (call.cuts().shown_group(&one.group), topic)
         else {
             continue;
         };
         offsets.push(CutOffset {
             tenant: tenant.map(|id| id.to_owned().into()),
             group: group.to_owned().into(),
-            topic: call.resolved_name(topic).to_owned().into(),
+            topic: topic.to_owned().into(),
             partition: one.partition,
             offset: one.offset,
             leader_epoch: one.leader_epoch,

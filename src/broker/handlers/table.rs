@@ -208,7 +208,7 @@ pub(crate) const TABLE: &[Row] = table! {
     AlterMirrorTopic             0-0   NAMED    Request [Cluster(Alter)]              Refuses InTurn super::mirrors::alter_mirror_topic;
     MirrorAppend                 0-1   STRUCTS  Writes  [Cluster(Alter)]              Refuses InTurn super::mirrors::mirror_append;
     SettleMirror                 0-0   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn super::mirrors::settle_mirror;
-    TakeCut                      0-0   STRUCTS  Request [Resources]                   Serves  InTurn super::cuts::take_cut;
+    TakeCut                      0-0   STRUCTS  Request [Resources]                   Refuses InTurn super::cuts::take_cut;
     PrepareRewind                0-0   STRUCTS  Request [Cluster(Alter)]              Refuses InTurn super::cuts::prepare_rewind;
     ExportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::credentials::export_credentials;
     ImportCredentials            0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::credentials::import_credentials;

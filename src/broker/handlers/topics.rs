@@ -357,10 +357,12 @@ pub(crate) async fn delete_topics<'a>(
     let found = identified(call, &wanted).await;
     steps.free(wanted).await;
     let mut responses = ArrayBuilder::new(version, DeleteTopicsResponse::FLEXIBLE_FROM);
-    for (result, outcome) in carry_out(call, found).await {
+    for (DeletionEntry { result, is_view }, outcome) in carry_out(call, found).await {
         steps.next().await;
         responses.push(match outcome {
             Ok(()) => result,
+            // The request may have deleted its base, and the view with it.
+            Err(refusal) if is_view && refusal.code == ErrorCode::UnknownTopicId => result,
             Err(refusal) => refused_deletion(result, refusal, version),
         })?;
     }
@@ -387,14 +389,17 @@ fn refused_deletion(
     }
 }
 
+/// A topic that a request deletes.
+struct DeletionEntry {
+    result: DeletableTopicResult<'static>,
+    is_view: bool,
+}
+
 /// The command that deletes each topic. Refuses topics that are named twice, by name, id or both.
 async fn identified(
     call: &Call<impl Host>,
     wanted: &[(Option<String>, TopicId)],
-) -> Vec<(
-    DeletableTopicResult<'static>,
-    Result<Option<Command>, Refusal>,
-)> {
+) -> Vec<(DeletionEntry, Result<Option<Command>, Refusal>)> {
     let names_twice = duplicates(wanted.iter().filter_map(|(name, _)| name.as_deref())).await;
     let ids = || {
         wanted
@@ -445,8 +450,9 @@ async fn identified(
             error_message: None,
             ..DeletableTopicResult::default()
         };
+        let is_view = found.is_some_and(|found| found.view().is_some());
         let command = topic.map(|topic| Some(Command::DeleteTopic { id: topic.id() }));
-        (result, command)
+        (DeletionEntry { result, is_view }, command)
     };
     let mut steps = Steps::default();
     let mut found = Vec::with_capacity(wanted.len());

@@ -221,16 +221,22 @@ impl Decide for AlterView {
         })?;
         let key = (view.base, view.id);
         let before = &image.table::<ViewDefinition>()[&key];
+        let mut configs = before.configs.clone();
         let mut alteration = self.alteration.clone();
         if let Alteration::Edit(edits) = &mut alteration {
-            for edit in edits {
-                resolve_list_edit(edit, &before.configs)?;
+            // Unlike for a topic, a list may be named twice: that swaps one key for another.
+            for edit in std::mem::take(edits) {
+                if let Some(list) = edited_list(&edit, &configs)? {
+                    configs.insert(edit.name, list);
+                } else {
+                    edits.push(edit);
+                }
             }
         }
         let after = ViewDefinition {
             name: before.name.clone(),
             owner: self.owner.as_ref().unwrap_or(&before.owner).clone(),
-            configs: alteration::altered(&before.configs, &alteration, &RULES)?,
+            configs: alteration::altered(&configs, &alteration, &RULES)?,
         };
         check_filter(&after)?;
         let added_bytes = after.bytes().saturating_sub(before.bytes());
@@ -246,15 +252,15 @@ const RULES: Rules<'static> = Rules {
     current: &|_| String::new(),
 };
 
-/// Turns `Append` or `Subtract` on a list of the filter into `Set`. An entry has several spellings,
-/// and subtracting one of them must revoke all.
-fn resolve_list_edit(edit: &mut ConfigEdit, before: &ConfigMap) -> Result<(), Refusal> {
+/// A list of the filter after `Append` or `Subtract`. `None` for any other edit. An entry has
+/// several spellings, and subtracting one of them must revoke all.
+fn edited_list(edit: &ConfigEdit, before: &ConfigMap) -> Result<Option<String>, Refusal> {
     let lists = [KEYS, KEY_PREFIXES, HEADER_VALUES];
     let list = lists.into_iter().find(|name| *name == edit.name);
     let (Some(name), Some(operand), ConfigOp::Append | ConfigOp::Subtract) =
         (list, &edit.value, edit.op)
     else {
-        return Ok(());
+        return Ok(None);
     };
     let given = entries(name, operand)?;
     let current = before.get(name).map_or("", String::as_str);
@@ -270,9 +276,7 @@ fn resolve_list_edit(edit: &mut ConfigEdit, before: &ConfigMap) -> Result<(), Re
         let added = list_items(operand).into_iter();
         items.extend(added.filter(|item| !is_among(item, &present)));
     }
-    edit.value = Some(items.join(","));
-    edit.op = ConfigOp::Set;
-    Ok(())
+    Ok(Some(items.join(",")))
 }
 
 /// Checks that the settings are a filter, and nothing else.

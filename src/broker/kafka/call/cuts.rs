@@ -1,9 +1,10 @@
 //! Cuts that no transaction crosses.
 
+use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use streambus_broker_shard::cut::{Cut, CutObstacle, take_cut};
-use streambus_metadata::{Refusal, SIXTH_VERSION, Topic};
+use streambus_metadata::{Refusal, SIXTH_VERSION, Topic, TopicOrView};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::tenant::split_marked;
 use streambus_settings::tiering;
@@ -43,6 +44,26 @@ impl Cuts<'_> {
             };
             Refusal::new(code, obstacle.to_string())
         })
+    }
+
+    /// The views of resolved topics that the connection may see: their stored names, and the names
+    /// that it knows. Their owners do not matter, because offsets outlast a revoked right.
+    pub fn views_of(self, topics: &[Rc<Topic>]) -> BTreeMap<Rc<str>, String> {
+        let mut names = BTreeMap::new();
+        self.call.broker.shard.image(|image| {
+            for base in topics {
+                for view in image.views_of(base.id) {
+                    let name = self.call.known_name(TopicOrView {
+                        base,
+                        view: Some(view),
+                    });
+                    if self.call.may_see(ResourceName::Topic(name)) {
+                        names.insert(Rc::clone(&view.name), name.to_owned());
+                    }
+                }
+            }
+        });
+        names
     }
 
     /// The name of a stored group, if the connection may see it. A client that sees all tenants

@@ -227,6 +227,13 @@ fn keys_are_added_and_revoked_in_any_spelling() {
         assert_eq!(view.filter.matches_key(Some(b"B")), shows_b);
         assert_eq!(view.owner.user, "alice");
     }
+    let swap = [(Subtract, "C"), (Append, "D")].map(|(op, key)| ConfigEdit {
+        name: KEYS.to_owned(),
+        op,
+        value: Some(key.to_owned()),
+    });
+    assert_eq!(alter(&mut cluster, Alteration::Edit(swap.into())), Ok(()));
+    assert_eq!(cluster.0.view("v").unwrap().configs[KEYS], "D");
     let nothing = Alteration::Replace(Vec::new());
     assert_eq!(alter(&mut cluster, nothing), Err(InvalidConfig));
 }
