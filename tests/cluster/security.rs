@@ -20,6 +20,7 @@ mod queries;
 mod strangers;
 mod subjects;
 mod tenants;
+mod view_rights;
 
 use std::fs;
 use std::net::SocketAddr;

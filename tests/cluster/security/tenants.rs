@@ -4,7 +4,7 @@ mod backup;
 mod mirrors;
 mod names;
 mod services;
-mod walk;
+pub(super) mod walk;
 
 use std::collections::BTreeMap;
 

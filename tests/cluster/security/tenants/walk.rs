@@ -89,15 +89,15 @@ pub(super) fn state(client: &mut Client) -> Vec<String> {
 
 /// What a request is about: each text in it is the name, and each id the id.
 #[derive(Clone, Copy, Debug)]
-struct Subject<'a> {
+pub(in crate::security) struct Subject<'a> {
     /// `None` leaves out all that may be null, which asks for everything.
-    name: Option<&'a str>,
-    id: TopicId,
+    pub(in crate::security) name: Option<&'a str>,
+    pub(in crate::security) id: TopicId,
     /// Chooses between topics and groups, and between groups and transactional ids.
-    is_second_kind: bool,
+    pub(in crate::security) is_second_kind: bool,
 }
 
-struct FrameMaker<'a> {
+pub(in crate::security) struct FrameMaker<'a> {
     api: &'a Api,
     version: i16,
     subject: Subject<'a>,
@@ -105,7 +105,7 @@ struct FrameMaker<'a> {
 }
 
 impl FrameMaker<'_> {
-    fn frame(api: &Api, version: i16, subject: Subject<'_>) -> Vec<u8> {
+    pub(in crate::security) fn frame(api: &Api, version: i16, subject: Subject<'_>) -> Vec<u8> {
         let mut maker = FrameMaker {
             api,
             version,
@@ -202,7 +202,7 @@ impl FrameMaker<'_> {
     }
 }
 
-fn contains(bytes: &[u8], part: &[u8]) -> bool {
+pub(in crate::security) fn contains(bytes: &[u8], part: &[u8]) -> bool {
     bytes.windows(part.len()).any(|window| window == part)
 }
 
