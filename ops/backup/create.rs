@@ -80,6 +80,8 @@ pub struct CreatedBackup {
     pub acls: u64,
     /// The stored queries.
     pub queries: u64,
+    /// The views. The summary does not count them among its topics.
+    pub views: u64,
     /// All that the cluster had and the backup lacks.
     pub omissions: Vec<Omission>,
     /// What else has happened.
@@ -145,8 +147,9 @@ pub fn create(
             inventory,
         };
         let mut copies = Copies::new(context, &survey.contents.topics, previous.as_ref())?;
-        let (mut queries, outputs) =
+        let (mut queries, mut outputs) =
             queries::copy_outputs(&mut client, &mut copies, &survey.queries)?;
+        outputs.extend(survey.contents.views_of(&outputs));
         let search = CutSearch {
             connector,
             pattern: request.topics.as_ref(),
@@ -155,7 +158,8 @@ pub fn create(
         search.copy(&mut client, &mut survey, &mut copies, &mut notes)?;
         // The schemas come last, so that each record has its schema.
         copies.advance(&mut client, holds_schemas)?;
-        queries::check_topics(&mut queries, &survey.queries, &copies, &mut notes);
+        survey.define_views(&mut client, &mut notes)?;
+        queries::check_topics(&mut queries, &survey, &copies, &mut notes);
         survey.contents.queries = queries;
         let new_bytes = copies.finish(&mut survey.contents.topics, &mut notes);
         let manifest = request.manifest(survey, (&id, started_ms), new_bytes, &notes.omissions);
@@ -181,6 +185,7 @@ pub fn create(
         users: contents.users.len() as u64,
         acls: with_tenants(contents.acls.len(), |one| one.acls.len()),
         queries: contents.queries.len() as u64,
+        views: contents.views.len() as u64,
         omissions: notes.omissions,
         warnings: notes.warnings,
     })

@@ -118,6 +118,22 @@ pub enum BackupError {
     /// The cluster has topics with these names.
     #[error("the cluster already has {}, and nothing was restored", some_of(.0))]
     TopicsExist(Vec<String>),
+    /// The backup has these views, and the cluster's version has none.
+    #[error("the cluster needs version 6 for the views of the backup, and nothing was restored: {}", some_of(.0))]
+    ViewsUnsupported(Vec<String>),
+    /// A view would show the records of another topic than it did.
+    #[error(
+        "view {view} needs its base as the backup knew it, and topic {base} is missing here or is another topic; nothing was restored"
+    )]
+    ForeignBase {
+        /// The view.
+        view: String,
+        /// The name of its base in the cluster.
+        base: String,
+    },
+    /// The base of a view is not restored, or not whole.
+    #[error("its base {0} is incomplete")]
+    IncompleteBase(String),
     /// The cluster is in use, and the request does not say whether these parts come.
     #[error("the cluster is in use, and lacks {} of the backup, which reach beyond the restored topics; nothing was restored", .0.iter().map(|part| part.name()).collect::<Vec<_>>().join(", "))]
     Undecided(Vec<Part>),

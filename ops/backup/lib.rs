@@ -5,6 +5,7 @@
 //! |---|---|
 //! | a request and its result | `create`, `list`, `verify`, `restore`, `prune` |
 //! | how a tiered topic is recovered from its store | `recover` |
+//! | which views a restore brings | `restore::views` |
 //! | why retention does not undo a restore | `hold` |
 //! | how a backup resumes, and keeps a prune away | `lease` |
 //! | what a result says besides | `notes`, `error` |

@@ -31,6 +31,8 @@ pub struct TopicSummary {
     pub bytes: u64,
     /// The offsets of each partition.
     pub partitions: Vec<Range<i64>>,
+    /// For a view, its base. A view has no partitions, replicas or records of its own.
+    pub view_of: Option<String>,
 }
 
 /// Lists the backups.
@@ -55,14 +57,24 @@ pub fn list(repository: &Repository) -> Result<BackupList, BackupError> {
     Ok(list)
 }
 
-/// Lists the topics of one backup.
+/// Lists the topics of one backup, and then its views.
 ///
 /// # Errors
 /// [`BackupError::UnknownBackup`], or its manifest cannot be read.
 pub fn list_topics(repository: &Repository, id: &str) -> Result<Vec<TopicSummary>, BackupError> {
     repository.select(Some(id))?;
-    let topics = repository.manifest(id)?.contents.topics.into_iter();
-    let summaries = topics.map(|topic| TopicSummary {
+    let contents = repository.manifest(id)?.contents;
+    let views = contents.views.into_iter().map(|view| TopicSummary {
+        name: view.name,
+        id: view.id,
+        replication_factor: 0,
+        settings: view.settings,
+        records: 0,
+        bytes: 0,
+        partitions: Vec::new(),
+        view_of: Some(view.base),
+    });
+    let summaries = contents.topics.into_iter().map(|topic| TopicSummary {
         records: topic.chunks().map(|chunk| chunk.records).sum(),
         bytes: topic.chunks().map(|chunk| chunk.bytes).sum(),
         partitions: topic
@@ -74,6 +86,7 @@ pub fn list_topics(repository: &Repository, id: &str) -> Result<Vec<TopicSummary
         id: topic.id,
         replication_factor: topic.replication_factor,
         settings: topic.settings,
+        view_of: None,
     });
-    Ok(summaries.collect())
+    Ok(summaries.chain(views).collect())
 }

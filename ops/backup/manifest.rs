@@ -4,12 +4,13 @@
 //! [`Contents`]. `ops/manual/backup.md` describes the format. Unknown fields are refused, so that
 //! an older release never restores only a part: a new field needs a new version.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use streambus_proto::inserted::Inserted;
+use streambus_settings::views::{OF, OWNER};
 
 use crate::digest::{is_sha256, sha256};
 use crate::late_commits::LateCommits;
@@ -17,7 +18,7 @@ use crate::repository::PARTIAL;
 
 const MAGIC: &str = "streambus-backup";
 /// The newest format. A manifest is written in the oldest format that has its fields.
-const VERSION: u32 = 3;
+const VERSION: u32 = 4;
 /// The header and the summary end within this many bytes, so that a list need not read more.
 pub(crate) const HEAD_BYTES_MAX: u64 = 64 << 10;
 /// About six million chunks.
@@ -80,6 +81,22 @@ pub(crate) struct Contents {
     /// All of them. The summary has only the first.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) omissions: Vec<String>,
+    /// From format 4 on. Only a cluster of version 6 has views.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(crate) views: Vec<SavedView>,
+}
+
+/// A view has no records. Groups have offsets in it, as in a topic.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct SavedView {
+    pub(crate) name: String,
+    pub(crate) id: String,
+    /// The name of its base, which a backup of chosen topics may lack.
+    pub(crate) base: String,
+    pub(crate) base_id: String,
+    /// Its definition, with its owner.
+    pub(crate) settings: Settings,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -234,11 +251,32 @@ impl Contents {
     fn version(&self) -> u32 {
         let of_tenants = self.tenants.iter().flat_map(|one| &one.groups);
         let mut offsets = of_tenants.chain(&self.groups).flat_map(|one| &one.offsets);
-        if offsets.any(|one| one.leader_epoch.is_some()) {
+        if !self.views.is_empty() {
+            4
+        } else if offsets.any(|one| one.leader_epoch.is_some()) {
             3
         } else {
             self.offsets_ms.map_or(1, |_| 2)
         }
+    }
+
+    /// The names of its topics and its views.
+    pub(crate) fn names(&self) -> impl Iterator<Item = &String> {
+        let views = self.views.iter().map(|one| &one.name);
+        self.topics.iter().map(|one| &one.name).chain(views)
+    }
+
+    /// The id of each of its topics and views, by name.
+    pub(crate) fn ids(&self) -> BTreeMap<&String, &String> {
+        let views = self.views.iter().map(|one| (&one.name, &one.id));
+        let topics = self.topics.iter().map(|one| (&one.name, &one.id));
+        topics.chain(views).inserted()
+    }
+
+    /// The names of the views of these topics.
+    pub(crate) fn views_of(&self, bases: &BTreeSet<String>) -> Vec<String> {
+        let views = self.views.iter().filter(|one| bases.contains(&one.base));
+        views.map(|one| one.name.clone()).collect()
     }
 
     pub(crate) fn topics_by_name(&self) -> BTreeMap<&str, &SavedTopic> {
@@ -330,6 +368,11 @@ impl Manifest {
                 ));
             }
         }
+        // Without them, a restore would create a stored topic, or become the owner itself.
+        let is_whole = |view: &&SavedView| [OF, OWNER].iter().all(|it| view.settings.contains_key(*it));
+        if let Some(view) = contents.views.iter().find(|view| !is_whole(view)) {
+            return Err(format!("view {:?} lacks its base or its owner", view.name));
+        }
         Ok(Manifest { summary, contents })
     }
 }
@@ -351,7 +394,7 @@ fn decode_head(bytes: &[u8]) -> Result<(Summary, &str, &str, &[u8]), String> {
     let (header, rest) = split_line(bytes)?;
     let words = str::from_utf8(header).unwrap_or_default().splitn(5, ' ');
     match words.collect::<Vec<_>>()[..] {
-        [MAGIC, version @ ("1" | "2" | "3"), of_summary, of_contents] => {
+        [MAGIC, version @ ("1" | "2" | "3" | "4"), of_summary, of_contents] => {
             let (summary, rest) = decode_line(rest, of_summary)?;
             Ok((summary, version, of_contents, rest))
         }

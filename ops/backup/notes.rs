@@ -180,6 +180,12 @@ pub enum Warning {
     /// This topic is not restored.
     #[error("topic {0} exists and is left as it is")]
     TopicKept(String),
+    /// These views come only by name, because each may have been deleted to revoke access.
+    #[error("views are left out, because they come back only on request here: {}", some_of(.0))]
+    ViewsLeftOut(Vec<String>),
+    /// These views are restored with owners who lack a right here.
+    #[error("views serve nothing until their owners may read their bases: {}", some_of(.0))]
+    ViewsClosed(Vec<String>),
     /// The cluster is smaller than the one that was backed up.
     #[error(
         "topic {topic} had {had} replicas, and gets this cluster's default, because it has too few nodes"
@@ -298,6 +304,11 @@ pub enum Omission {
     /// A link.
     #[error("link {0} is not in the backup; its topics are restored as ordinary ones")]
     Link(String),
+    /// A view that is chosen, or whose base is.
+    #[error(
+        "view {0} is not in the backup: the pattern does not choose it, or this user may not see its base"
+    )]
+    View(String),
     /// A group that has other state than offsets.
     #[error("group {id:?} is not in the backup, because it is a {kind} group")]
     GroupOfType {
@@ -356,6 +367,14 @@ pub enum RestoreFailure {
         topic: String,
         /// Why not.
         cause: BackupError,
+    },
+    /// The cluster does not create a view.
+    #[error("view {view} is not restored: {cause}")]
+    View {
+        /// Its name in the cluster.
+        view: String,
+        /// The refusal.
+        cause: ClientError,
     },
     /// A file of a topic is bad, or the cluster does not take one of its batches.
     #[error("topic {topic} is incomplete and read-only: {cause}")]

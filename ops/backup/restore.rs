@@ -19,11 +19,13 @@ mod rewind;
 mod schemas;
 mod scope;
 pub(crate) mod topics;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use streambus_client::blocking::{Client, ConfigOwner};
 use streambus_client::error::{ClientError, Refusal};
+use streambus_mirror::ViewBases;
 use streambus_proto::inserted::Inserted;
 use streambus_settings::table::changeable_broker;
 use streambus_streams::{QueryError, RefusalKind, recovery};
@@ -38,6 +40,7 @@ use crate::repository::Repository;
 use crate::{BackupError, Connector, Observer, Warning};
 use plan::Target;
 use scope::Occupancy;
+use views::ViewTarget;
 
 pub use request::{Part, RestoreReport, RestoreRequest, RestoredTopic, TopicState};
 pub use schemas::{SchemaConflict, export_schemas};
@@ -63,18 +66,21 @@ pub fn restore(
     let manifest = restore.choose_backup(repository, &mut tally.notes)?;
     let mut client = connect(connector)?;
     let mut targets = restore.plan(&mut client, repository, &manifest, &mut tally.notes)?;
-    restore.check_access(&mut client, &manifest, &targets)?;
+    let contents = &manifest.contents;
+    let mut views = restore.plan_views(&mut client, contents, &targets, &mut tally.notes)?;
+    restore.check_access(&mut client, &manifest, &access::created(&targets, &views))?;
     restore.check_scope(&mut client, &manifest, &targets)?;
-    restore.name_conflicts(&mut client, &manifest.contents, &targets, &mut tally.notes)?;
+    restore.name_conflicts(&mut client, contents, &targets, &mut tally.notes)?;
     if request.dry_run {
-        restore.restore_queries(&mut client, &manifest.contents, &targets, &mut tally);
+        restore.restore_queries(&mut client, contents, &targets, &views, &mut tally);
     } else {
         observer.restoring(&manifest.summary);
         let done = restore.carry_out(
             &mut client,
             repository,
-            &manifest.contents,
+            contents,
             &mut targets,
+            &mut views,
             &mut tally,
         );
         done.map_err(|error| BackupError::Interrupted(Box::new(error)))?;
@@ -84,12 +90,13 @@ pub fn restore(
         topics: targets
             .into_iter()
             .map(|target| restore.outcome(target))
+            .chain(views.into_iter().map(ViewTarget::outcome))
             .collect(),
         added: Part::ALL.into_iter().zip(tally.added).collect(),
         selected: Part::ALL
             .into_iter()
             .filter(|part| restore.has(*part))
-            .map(|part| (part, restore.count_of(part, &manifest.contents)))
+            .map(|part| (part, restore.count_of(part, contents)))
             .collect(),
         tenants: tally.tenants,
         warnings: tally.notes.warnings,
@@ -117,6 +124,44 @@ impl Tally<'_> {
             Err(error) => return Err(error.into()),
         }
         Ok(())
+    }
+}
+
+/// The topics and views of a restore in which groups can get offsets.
+struct FilledLogs<'a> {
+    /// By name.
+    logs: BTreeMap<&'a str, FilledLog<'a>>,
+    names: TopicNames,
+    views: ViewBases,
+}
+
+#[derive(Clone, Copy)]
+struct FilledLog<'a> {
+    /// Where the restored records of each partition end.
+    ends: &'a [i64],
+    /// Whether it was in use before this run.
+    was_complete: bool,
+}
+
+impl<'a> FilledLogs<'a> {
+    fn new(targets: &'a [Target<'_>], views: &'a [ViewTarget<'_>]) -> FilledLogs<'a> {
+        let of_topics = targets
+            .iter()
+            .map(|it| (&*it.name, &*it.ends, it.was_complete));
+        let of_views = views.iter().map(|it| {
+            let was_complete = it.state == TopicState::RestoredEarlier;
+            (&*it.name, &*it.ends, was_complete)
+        });
+        let logs: BTreeMap<_, _> = of_topics
+            .chain(of_views)
+            .filter(|(_, ends, _)| !ends.is_empty())
+            .map(|(name, ends, was_complete)| (name, FilledLog { ends, was_complete }))
+            .inserted();
+        FilledLogs {
+            names: logs.keys().map(ToString::to_string).inserted(),
+            views: views.iter().map(|it| (&*it.name, &*it.base)).collect(),
+            logs,
+        }
     }
 }
 
@@ -163,6 +208,7 @@ impl<'r> Restore<'r> {
         repository: &Repository,
         contents: &Contents,
         targets: &mut Vec<Target<'_>>,
+        views: &mut [ViewTarget<'_>],
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
         // First, because they are the defaults of the topics.
@@ -199,16 +245,19 @@ impl<'r> Restore<'r> {
                 tally.count(Part::Acls, rights::add_acls(&mut within, &tenant.acls))?;
             }
         }
-        tally.added[Part::Acls as usize] += self.close_topics(client, contents, targets)?;
+        let created = access::created(targets, views);
+        tally.added[Part::Acls as usize] += self.close_topics(client, contents, &created)?;
         self.create_topics(client, targets, &mut tally.notes)?;
         topics::prepare(client, targets, &mut tally.notes)?;
         self.fill(repository, client.mirror_bytes_max()?, targets, tally)?;
+        // Before the switch, because a second run brings no views of a complete topic.
+        views::create(client, views, targets, &mut tally.notes)?;
         // Before the switch, so that a group has its offsets when the topic gets new records.
         if self.has(Part::Groups) {
-            self.restore_groups(client, contents, targets, tally)?;
+            self.restore_groups(client, contents, &FilledLogs::new(targets, views), tally)?;
         }
         self.switch(targets, &mut tally.notes)?;
-        self.restore_queries(client, contents, targets, tally);
+        self.restore_queries(client, contents, targets, views, tally);
         // Last, because they could slow the restore down, or refuse a part of it.
         if self.has(Part::Quotas) {
             tally.count(Part::Quotas, rights::add_quotas(client, &contents.quotas))?;
@@ -245,9 +294,15 @@ impl<'r> Restore<'r> {
         client: &mut Client,
         contents: &Contents,
         targets: &[Target<'_>],
+        views: &[ViewTarget<'_>],
         tally: &mut Tally<'_>,
     ) {
         let target = |name: &String| {
+            if let Some(view) = views.iter().find(|view| view.name == *name) {
+                // A second run can still bring a view whose base is incomplete.
+                let is_lost = |base: &Target<'_>| view.state == TopicState::Refused && base.is_filled();
+                return view.base_among(targets).filter(|base| !is_lost(base));
+            }
             targets
                 .binary_search_by(|one| one.saved.name.cmp(name))
                 .ok()
@@ -296,15 +351,13 @@ impl<'r> Restore<'r> {
         &self,
         client: &mut Client,
         contents: &Contents,
-        targets: &[Target<'_>],
+        restored: &FilledLogs<'_>,
         tally: &mut Tally<'_>,
     ) -> Result<(), BackupError> {
-        let filled = targets.iter().filter(|target| target.is_filled());
-        let names: TopicNames = filled.map(|target| target.name.clone()).inserted();
         let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
                 let moved =
-                    Self::restore_group(client, tenant, group, targets, &names, &mut tally.notes);
+                    Self::restore_group(client, tenant, group, restored, &mut tally.notes);
                 let set = if self.has_group_settings() {
                     add_group_settings(client, tenant, group, &mut tally.notes)
                 } else {
@@ -335,15 +388,12 @@ impl<'r> Restore<'r> {
         client: &mut Client,
         tenant: Option<&str>,
         group: &SavedGroup,
-        targets: &[Target<'_>],
-        names: &TopicNames,
+        restored: &FilledLogs<'_>,
         notes: &mut Notes<'_>,
     ) -> Result<usize, ClientError> {
         let mut added = 0;
-        let filled = |name: &str| {
-            let place = targets.binary_search_by(|target| target.saved.name.as_str().cmp(name));
-            Some(&targets[place.ok()?]).filter(|target| target.is_filled())
-        };
+        let FilledLogs { logs, names, views } = restored;
+        let filled = |name: &str| logs.get(name).copied();
         let target_of = |one: &SavedOffset| filled(&one.topic);
         let is_share = group.share_topics.is_some();
         let mut subscribed = group.share_topics.iter().flatten();
@@ -370,7 +420,7 @@ impl<'r> Restore<'r> {
             if !target.was_complete && of_topic.iter().any(is_ahead) {
                 notes.warn(Warning::Differs(format!(
                     "the position of group {:?} in {}",
-                    group.id, target.name
+                    group.id, of_topic[0].topic
                 )));
             }
             if is_share {
@@ -387,11 +437,11 @@ impl<'r> Restore<'r> {
                 })
             });
             let clamped: Vec<_> = clamped.collect();
-            groups::commit(client, tenant, &group.id, &clamped)?;
+            groups::commit(client, tenant, &group.id, &clamped, views)?;
             added += clamped.len();
         }
         if is_share {
-            return share_groups::add(client, tenant, group, |name| Some(&filled(name)?.ends[..]));
+            return share_groups::add(client, tenant, group, |name| Some(filled(name)?.ends));
         }
         Ok(added)
     }
@@ -410,6 +460,7 @@ impl<'r> Restore<'r> {
         };
         RestoredTopic {
             name: target.name,
+            view_of: None,
             partitions: target.saved.partitions.len(),
             state,
             log_ends: target.ends,

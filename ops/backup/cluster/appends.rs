@@ -106,7 +106,8 @@ impl LogWriter<'_> {
     /// `None` if this partition is not tiered.
     fn upload_progress(&self, client: &mut Client) -> Result<Option<i128>, ClientError> {
         let mut all = Vec::new();
-        for topic in client.retrying(Client::list_topics)? {
+        let topics = client.retrying(Client::list_topics)?;
+        for topic in topics.iter().filter(|topic| !topic.is_view()) {
             all.extend(
                 topic
                     .partitions

@@ -6,6 +6,7 @@ use std::collections::BTreeSet;
 use streambus_client::blocking::{Client, CommittedOffset, GroupPosition};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
+use streambus_mirror::ViewBases;
 use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::tenant::{joined, split};
 
@@ -43,6 +44,7 @@ pub(crate) fn commit(
     tenant: Option<&str>,
     group: &str,
     offsets: &[SavedOffset],
+    views: &ViewBases,
 ) -> Result<(), ClientError> {
     let commits = offsets.iter().map(|one| {
         let position = GroupPosition {
@@ -58,8 +60,8 @@ pub(crate) fn commit(
         (TopicPartition::new(topic, one.partition), position)
     });
     let mut positions = commits.collect();
-    client
-        .fit_epochs(&mut positions)
+    views
+        .fit_epochs(client, tenant, &mut positions)
         .and_then(|()| client.set_group_positions(group, &positions))
         .map_err(|error| of_group(group, error))
 }

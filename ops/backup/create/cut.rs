@@ -38,7 +38,7 @@ const SEARCH_PAUSE: Duration = Duration::from_millis(5);
 pub(super) struct CutSearch<'a> {
     pub(super) connector: &'a dyn Connector,
     pub(super) pattern: Option<&'a TopicPattern>,
-    /// The topics of stored queries, which are copied already.
+    /// The topics of stored queries, which are copied already, and their views.
     pub(super) outputs: BTreeSet<String>,
 }
 

@@ -14,6 +14,7 @@ use streambus_streams::recovery::ExportedQuery;
 
 use crate::BackupError;
 use crate::create::copies::Copies;
+use crate::create::survey::Survey;
 use crate::manifest::SavedQuery;
 use crate::notes::{Notes, Omission};
 
@@ -100,12 +101,14 @@ fn copy_until_still(
 /// Marks the queries that lack a topic, and reports all that cannot continue.
 pub(super) fn check_topics(
     saved: &mut [SavedQuery],
-    queries: &[ExportedQuery],
+    survey: &Survey,
     copies: &Copies<'_>,
     notes: &mut Notes<'_>,
 ) {
-    for (saved, query) in saved.iter_mut().zip(queries) {
+    for (saved, query) in saved.iter_mut().zip(&survey.queries) {
         let is_other = |(name, id): &&(String, String)| {
+            let view = survey.contents.views.iter().find(|view| view.id == *id);
+            let (name, id) = view.map_or((name, id), |view| (&view.base, &view.base_id));
             copies
                 .whole_topic(name)
                 .is_none_or(|found| found.to_string() != *id)

@@ -2,6 +2,7 @@
 
 mod topic_acls;
 mod updates;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -111,7 +112,7 @@ impl Survey {
         }
         survey.drop_users_of_deleted_tenants(connector)?;
         match pattern {
-            Some(pattern) if survey.contents.topics.is_empty() => {
+            Some(pattern) if survey.contents.names().next().is_none() => {
                 Err(BackupError::NoMatch(pattern.text.clone()))
             }
             _ => {
@@ -137,7 +138,7 @@ impl Survey {
         pattern: Option<&TopicPattern>,
         notes: &mut Notes<'_>,
     ) -> Result<(), ClientError> {
-        let saved: BTreeSet<&str> = self.contents.topics.iter().map(|it| &*it.name).inserted();
+        let saved: BTreeSet<&str> = self.contents.names().map(String::as_str).inserted();
         for name in pattern.into_iter().flat_map(TopicPattern::names) {
             if !saved.contains(&*name) {
                 notes.omit(Omission::NamedTopic(name));
@@ -230,6 +231,9 @@ impl Survey {
         pattern: Option<&TopicPattern>,
     ) -> Result<(), BackupError> {
         let mut topics = client.retrying(Client::list_topics)?;
+        self.omissions.clear();
+        self.choose_views(&topics, pattern);
+        topics.retain(|topic| !topic.is_view());
         let outputs: BTreeSet<&str> = self
             .queries
             .iter()
@@ -239,7 +243,6 @@ impl Survey {
         let chosen = topics.iter().filter(|it| is_chosen(&it.name, pattern));
         let needed: BTreeSet<_> = chosen.map(|it| schemas_of(&it.name)).inserted();
         let mut registries = BTreeSet::new();
-        self.omissions.clear();
         for name in topics.iter().map(|it| &*it.name) {
             if !needed.contains(name) || is_chosen(name, pattern) {
                 continue;
@@ -268,7 +271,8 @@ impl Survey {
         }
         self.read_tenants(client, connector, &mut topics, pattern.is_none())?;
         self.contents.topics = saved_topics(client, &topics)?;
-        let names = topics.iter().map(|topic| topic.name.to_string()).collect();
+        self.check_views(client)?;
+        let names = self.contents.names().cloned().collect();
         self.contents.groups = self.saved_groups(client, None, &names, pattern.is_none())?;
         Ok(())
     }
@@ -283,11 +287,11 @@ impl Survey {
         is_whole: bool,
     ) -> Result<(), BackupError> {
         let mut own: BTreeMap<String, TopicNames> = BTreeMap::new();
-        for topic in topics.iter() {
-            if let Some(id) = tenant_of(&topic.name) {
-                own.entry(id.to_owned())
-                    .or_default()
-                    .insert(topic.name.to_string());
+        let views = self.contents.views.iter().map(|view| &*view.name);
+        for name in topics.iter().map(|topic| &*topic.name).chain(views) {
+            if let Some(id) = tenant_of(name) {
+                let names = own.entry(id.to_owned()).or_default();
+                names.insert(name.to_owned());
             }
         }
         if !is_whole && own.is_empty() {
@@ -295,9 +299,10 @@ impl Survey {
         }
         let mut all = tenants::list(client)?;
         all.retain(|tenant| is_whole || own.contains_key(&tenant.id));
-        topics.retain(|topic| {
-            tenant_of(&topic.name).is_none_or(|id| tenants::find(&all, id).is_some())
-        });
+        let has_tenant =
+            |name: &str| tenant_of(name).is_none_or(|id| tenants::find(&all, id).is_some());
+        topics.retain(|topic| has_tenant(&topic.name));
+        self.contents.views.retain(|view| has_tenant(&view.name));
         for tenant in &mut all {
             let mut within = tenants::connect_within(connector, &tenant.id)?;
             let topics = own.remove(&tenant.id).unwrap_or_default();

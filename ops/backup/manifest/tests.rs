@@ -146,9 +146,9 @@ fn any_damage_is_noticed() {
 
 #[test]
 fn a_later_format_asks_for_a_newer_release() {
-    let error = Manifest::decode(b"streambus-backup 4 anything\n").unwrap_err();
+    let error = Manifest::decode(b"streambus-backup 5 anything\n").unwrap_err();
     assert!(
-        error.contains("format 4") && error.contains("newer release"),
+        error.contains("format 5") && error.contains("newer release"),
         "{error}"
     );
 }
@@ -198,6 +198,27 @@ fn format_3_has_golden_bytes() {
     manifest.contents.groups[0].offsets[0].leader_epoch = Some(2);
     assert_eq!(manifest.encode().unwrap(), golden);
     assert_eq!(Manifest::decode(golden).as_ref(), Ok(&manifest));
+}
+
+#[test]
+fn format_4_has_golden_bytes_and_no_view_without_an_owner() {
+    let golden = include_bytes!("golden/4.manifest");
+    let mut manifest = Manifest::decode(include_bytes!("golden/3.manifest")).unwrap();
+    let mut definition = settings("view.of", "orders");
+    definition.extend(settings("view.keys", "a,%00"));
+    definition.extend(settings("view.owner", "User:alice"));
+    definition.extend(settings("view.owner.address", "10.0.0.1"));
+    manifest.contents.views.push(SavedView {
+        name: "mine".to_owned(),
+        id: "AAAAAAAAAAAAAAAAAAAAAg".to_owned(),
+        base: "orders".to_owned(),
+        base_id: "AAAAAAAAAAAAAAAAAAAAAQ".to_owned(),
+        settings: definition,
+    });
+    assert_eq!(manifest.encode().unwrap(), golden);
+    assert_eq!(Manifest::decode(golden).as_ref(), Ok(&manifest));
+    manifest.contents.views[0].settings.remove("view.owner");
+    assert!(Manifest::decode(&manifest.encode().unwrap()).is_err());
 }
 
 #[test]

@@ -10,6 +10,7 @@ use streambus_proto::acl::{Acl, Permission};
 use streambus_proto::recovery::InternalTopic;
 
 use super::plan::Target;
+use super::views::ViewTarget;
 use super::{Part, Restore};
 use crate::cluster::rights::{self, AclSet};
 use crate::cluster::{is_final, own_name, tenant_of, tenants};
@@ -28,9 +29,9 @@ impl<'a> SavedAcls<'a> {
     }
 
     /// Those that the topic had, for its name in the cluster.
-    fn of(&self, target: &Target<'_>) -> Vec<Acl> {
-        let saved = &target.saved.name;
-        let name = own_name(&target.name);
+    fn of(&self, target: &NewName<'_>) -> Vec<Acl> {
+        let saved = target.saved;
+        let name = own_name(target.name);
         let own = self.0.iter().find(|(id, _)| **id == tenant_of(saved));
         let covering = own
             .into_iter()
@@ -39,11 +40,27 @@ impl<'a> SavedAcls<'a> {
     }
 }
 
-/// The topics that this run creates. Internal ones have a protection of their own.
-fn created<'t, 'a>(targets: &'t [Target<'a>]) -> impl Iterator<Item = &'t Target<'a>> {
+/// A topic or a view that this run creates.
+pub(super) struct NewName<'a> {
+    /// Its name in the backup.
+    saved: &'a str,
+    /// Its name in the cluster.
+    name: &'a str,
+}
+
+/// What this run creates. Internal topics have a protection of their own.
+pub(super) fn created<'t>(targets: &'t [Target<'_>], views: &'t [ViewTarget<'_>]) -> Vec<NewName<'t>> {
     let is_new =
         |it: &&Target<'_>| it.creation.is_some() && InternalTopic::named(&it.name).is_none();
-    targets.iter().filter(is_new)
+    let topics = targets.iter().filter(is_new).map(|it| NewName {
+        saved: &it.saved.name,
+        name: &it.name,
+    });
+    let views = views.iter().filter(|it| it.is_new()).map(|it| NewName {
+        saved: &it.saved.name,
+        name: &it.name,
+    });
+    topics.chain(views).collect()
 }
 
 /// Whether a topic without ACLs is open to everybody. `None` if the user may not know.
@@ -60,10 +77,10 @@ impl Restore<'_> {
         &self,
         client: &mut Client,
         manifest: &Manifest,
-        targets: &[Target<'_>],
+        created: &[NewName<'_>],
     ) -> Result<(), BackupError> {
         let had_acls = self.count_of(Part::Acls, &manifest.contents) > 0;
-        if self.request.skip.contains(&Part::Acls) || created(targets).next().is_none() {
+        if self.request.skip.contains(&Part::Acls) || created.is_empty() {
             return Ok(());
         }
         let summary = &manifest.summary;
@@ -91,21 +108,21 @@ impl Restore<'_> {
             is_whole && client.router().cluster_id() == Some(&manifest.summary.cluster_id);
         let saved = SavedAcls::new(&manifest.contents);
         let own = AclSet::new(&rights::acls(client)?);
-        let is_exposed = |target: &&Target<'_>| {
+        let is_exposed = |target: &&NewName<'_>| {
             let stays_closed = if saved.of(target).is_empty() {
                 was_open
             } else {
                 opens.is_some() || self.has(Part::Acls)
             };
-            tenant_of(&target.name).is_none()
-                && own.of_topic(&target.name).next().is_none()
+            tenant_of(target.name).is_none()
+                && own.of_topic(target.name).next().is_none()
                 && !stays_closed
         };
-        let exposed: Vec<_> = created(targets).filter(is_exposed).collect();
+        let exposed: Vec<_> = created.iter().filter(is_exposed).collect();
         if exposed.is_empty() {
             return Ok(());
         }
-        let names = exposed.iter().map(|it| it.name.clone());
+        let names = exposed.iter().map(|it| it.name.to_owned());
         Err(BackupError::Exposed(names.collect()))
     }
 
@@ -114,10 +131,10 @@ impl Restore<'_> {
         &self,
         client: &mut Client,
         contents: &Contents,
-        targets: &[Target<'_>],
+        created: &[NewName<'_>],
     ) -> Result<usize, BackupError> {
         let saved = SavedAcls::new(contents);
-        let topics = created(targets).map(|target| (&*target.name, saved.of(target)));
+        let topics = created.iter().map(|target| (target.name, saved.of(target)));
         close(self.connector, client, topics)
     }
 }

@@ -94,7 +94,10 @@ fn name_opened_topics(
     targets: &[Target<'_>],
     notes: &mut Notes<'_>,
 ) -> Result<(), ClientError> {
-    let restored: BTreeSet<&str> = targets.iter().map(|target| &*target.name).inserted();
+    let mut restored: BTreeSet<&str> = targets.iter().map(|target| &*target.name).inserted();
+    let views = contents.views.iter().filter(|it| restored.contains(&*it.base));
+    let views: Vec<&str> = views.map(|it| &*it.name).collect();
+    restored.extend(views);
     let mut own: Vec<String> = client
         .retrying(Client::list_topics)?
         .iter()

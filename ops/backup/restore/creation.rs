@@ -9,6 +9,7 @@ use streambus_settings::cluster::{FOLLOWER_REPLICAS, LEADER_REPLICAS};
 use streambus_settings::quorum::COMMIT_QUORUM;
 use streambus_settings::recovery::EFFECTIVE;
 use streambus_settings::tiering::{COPY_DISABLE, ENABLE, is_on};
+use streambus_settings::views;
 
 use super::Restore;
 use super::plan::Target;
@@ -38,7 +39,8 @@ impl Restore<'_> {
         if !(holds_schemas(&saved.name) || is_query_state(&saved.name))
             || self.request.names(&saved.name)
         {
-            settings.extend(self.request.settings.iter().cloned());
+            let given = self.request.settings.iter();
+            settings.extend(given.filter(|it| !views::is_setting(&it.0)).cloned());
         }
         MirrorChange::Create {
             source,

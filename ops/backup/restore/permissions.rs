@@ -26,14 +26,7 @@ pub(super) fn require_rights(
     // No ACL decides about the topics of tenants, and a restore may leave out the cluster's own.
     for name in names.filter(|name| tenant_of(name).is_none() && !OWN_TOPICS.contains(name)) {
         for operation in NEEDED {
-            let decision = client.check_right(RightQuery {
-                operation,
-                resource_type: ResourceType::Topic,
-                name,
-                is_quiet: true,
-                change: None,
-            })?;
-            if !decision.is_allowed && decision.protection.is_none() {
+            if lacks(client, operation, name)? {
                 return Err(BackupError::Invalid(format!(
                     "the user may not {} topic {name}, so nothing was restored; allow write, describe-configs and alter-configs on each topic to restore",
                     operation.as_str()
@@ -42,4 +35,25 @@ pub(super) fn require_rights(
         }
     }
     Ok(())
+}
+
+/// Refuses a restore if the user may not create a view of a topic that it restores.
+pub(super) fn require_base(client: &mut Client, view: &str, base: &str) -> Result<(), BackupError> {
+    if tenant_of(base).is_none() && lacks(client, AclOperation::Read, base)? {
+        return Err(BackupError::Invalid(format!(
+            "the user may not read topic {base}, so nothing was restored; its view {view} needs that"
+        )));
+    }
+    Ok(())
+}
+
+fn lacks(client: &mut Client, operation: AclOperation, topic: &str) -> Result<bool, BackupError> {
+    let decision = client.check_right(RightQuery {
+        operation,
+        resource_type: ResourceType::Topic,
+        name: topic,
+        is_quiet: true,
+        change: None,
+    })?;
+    Ok(!decision.is_allowed && decision.protection.is_none())
 }

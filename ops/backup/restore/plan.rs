@@ -119,13 +119,7 @@ impl Restore<'_> {
             let mut manifest = repository
                 .manifest(id)
                 .map_err(|error| BackupError::UnusableBackup(Box::new(error)))?;
-            let has = |name: &String| {
-                manifest
-                    .contents
-                    .topics
-                    .iter()
-                    .any(|topic| topic.name == *name)
-            };
+            let has = |name: &String| manifest.contents.names().any(|saved| saved == name);
             if !self.request.topics.iter().all(has) {
                 continue;
             }

@@ -12,7 +12,7 @@ pub struct RestoreRequest {
     pub id: Option<String>,
     /// Only the backups of the cluster with this id count.
     pub cluster: Option<String>,
-    /// If there are any: only these topics, with their group offsets.
+    /// If there are any: only these topics and views, with their group offsets.
     pub topics: Vec<String>,
     /// Another name for the one topic. Groups get no offsets for it.
     pub new_name: Option<String>,
@@ -20,7 +20,7 @@ pub struct RestoreRequest {
     pub until_ms: Option<i64>,
     /// Whether a stray timestamp may end a partition long before that time.
     pub allow_disorder: bool,
-    /// Settings for the restored topics.
+    /// Settings for the restored topics. Those of views apply to the views in `topics`.
     pub settings: Vec<(String, String)>,
     /// `None` is as in the backup, if the cluster has the nodes.
     pub replication_factor: Option<i16>,
@@ -30,6 +30,8 @@ pub struct RestoreRequest {
     pub bring: Vec<Part>,
     /// Whether to copy records without their schemas, and without a comparison of their ids.
     pub no_schemas: bool,
+    /// Whether a whole restore leaves the views out.
+    pub no_views: bool,
     /// Whether to leave out the topics that the cluster has. Otherwise they are an error.
     pub skip_existing: bool,
     /// Whether to check only.
@@ -107,7 +109,7 @@ impl Part {
 pub struct RestoreReport {
     /// The backup.
     pub id: String,
-    /// By their names in the backup.
+    /// By their names in the backup, and then the views.
     pub topics: Vec<RestoredTopic>,
     /// How many of each part were added. It has every part.
     pub added: BTreeMap<Part, usize>,
@@ -126,6 +128,8 @@ pub struct RestoreReport {
 pub struct RestoredTopic {
     /// Its name in the cluster.
     pub name: String,
+    /// For a view, its base.
+    pub view_of: Option<String>,
     /// The number of its partitions.
     pub partitions: usize,
     /// How far it has come.

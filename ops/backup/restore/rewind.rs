@@ -153,6 +153,7 @@ impl Restore<'_> {
             }
         }
         keep_transactions_whole(&mut manifest.contents, late, until_ms, notes);
+        cut_topics.extend(manifest.contents.views_of(&cut_topics));
         void_queries(&mut manifest.contents, &cut_topics);
         if self.has(Part::Groups) {
             let cuts_no_output = count == 1 || cut_topics.is_empty();
@@ -180,11 +181,7 @@ impl Restore<'_> {
     ) {
         let mut earlier = BTreeMap::new();
         if let Some(Manifest { contents, .. }) = before {
-            let ids: BTreeMap<_, _> = contents
-                .topics
-                .iter()
-                .map(|one| (&one.name, &one.id))
-                .inserted();
+            let ids = contents.ids();
             for group in contents
                 .groups
                 .iter()
@@ -203,12 +200,18 @@ impl Restore<'_> {
                 }));
             }
         }
-        let topics: BTreeMap<_, _> = contents
+        // By name: the id, and the partitions with the records.
+        let mut topics: BTreeMap<_, _> = contents
             .topics
             .iter()
             .filter(|one| self.selects(one))
-            .map(|one| (&one.name, one))
+            .map(|one| (&one.name, (&one.id, &one.partitions[..])))
             .inserted();
+        for view in contents.views.iter().filter(|one| self.selects_view(one)) {
+            let base = contents.topics.iter().find(|one| one.id == view.base_id);
+            let partitions = base.map_or(&[][..], |base| &base.partitions[..]);
+            topics.insert(&view.name, (&view.id, partitions));
+        }
         let stays = before.is_none() && cuts_no_output;
         for group in contents
             .groups
@@ -219,14 +222,14 @@ impl Restore<'_> {
             let mut name = None;
             let is_share = group.share_topics.is_some();
             for one in &mut group.offsets {
-                let Some(topic) = topics.get(&one.topic) else {
+                let Some((id, partitions)) = topics.get(&one.topic) else {
                     continue;
                 };
                 let start = usize::try_from(one.partition)
                     .ok()
-                    .and_then(|place| topic.partitions.get(place))
+                    .and_then(|place| partitions.get(place))
                     .map_or(0, |it| it.log_start);
-                let then = earlier.get(&(&group.id, is_share, &topic.id, one.partition));
+                let then = earlier.get(&(&group.id, is_share, *id, one.partition));
                 let (offset, metadata) = then.map_or((start, String::new()), |it| {
                     (it.offset.max(start), it.metadata.clone())
                 });
@@ -281,9 +284,9 @@ fn void_queries(contents: &mut Contents, cut_topics: &BTreeSet<String>) {
 
 /// Adds the offsets that were deleted or have expired since the earlier backup.
 fn revive_offsets(contents: &mut Contents, before: &Contents) {
-    let ids: BTreeSet<_> = contents.topics.iter().map(|one| &one.id).inserted();
-    let same = before.topics.iter().filter(|one| ids.contains(&one.id));
-    let same: BTreeSet<_> = same.map(|one| &one.name).inserted();
+    let ids: BTreeSet<_> = contents.ids().into_values().inserted();
+    let same = before.ids().into_iter().filter(|(_, id)| ids.contains(id));
+    let same: BTreeSet<_> = same.map(|(name, _)| name).inserted();
     let of_tenants = contents.tenants.iter_mut().filter_map(|one| {
         Some((
             &mut one.groups,

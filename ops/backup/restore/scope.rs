@@ -126,7 +126,7 @@ fn occupancy(
         let is_internal = topic.is_internal
             || InternalTopic::named(&topic.name).is_some()
             || is_query_state(&topic.name);
-        !is_internal && !restored.contains(&*topic.name)
+        !is_internal && !topic.is_view() && !restored.contains(&*topic.name)
     });
     if has_topics {
         return Ok(Occupancy::InUse);

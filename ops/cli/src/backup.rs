@@ -92,3 +92,9 @@ pub(crate) fn parallelism(text: &str) -> Result<Parallelism, String> {
     let count = text.parse().ok().and_then(Parallelism::new);
     count.ok_or_else(|| format!("expected 1 to {}", Parallelism::MAX))
 }
+
+/// A topic's name for a table. That of a view names its base too.
+fn shown_name(name: &str, view_of: Option<&str>) -> String {
+    let base = view_of.map_or_default(|base| format!(" (view of {base})"));
+    streambus_terminal::output::plain(&format!("{name}{base}"))
+}

@@ -297,6 +297,7 @@ mod tests {
             name: "t".into(),
             id: TopicId::ZERO,
             is_internal: false,
+            view_of: None,
             partitions: [(0, partition)].into(),
         };
         let found = assess_restart(

@@ -318,6 +318,7 @@ pub(crate) mod tests {
             name: "t".into(),
             id: TopicId::ZERO,
             is_internal: false,
+            view_of: None,
             partitions: BTreeMap::new(),
         };
         let mut moving = Vec::new();

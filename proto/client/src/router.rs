@@ -9,6 +9,7 @@ use std::sync::Arc;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::{BrokerId, LeaderEpoch, TopicId};
 use streambus_proto::messages::metadata_response::{MetadataResponse, MetadataResponseTopic};
+use streambus_proto::tenant::{joined, split};
 use streambus_proto::wire::Array;
 
 use crate::partition::TopicPartition;
@@ -56,11 +57,24 @@ pub struct Topic {
     pub id: TopicId,
     /// Whether it is the broker's own, such as `__consumer_offsets`.
     pub is_internal: bool,
+    /// For a view, the name of its base. A view has the partitions and the offsets of its base, and
+    /// stores no records.
+    pub view_of: Option<Arc<str>>,
     /// Its partitions by number.
     pub partitions: BTreeMap<i32, Partition>,
 }
 
 impl Topic {
+    /// Whether it is a view.
+    pub fn is_view(&self) -> bool {
+        self.view_of.is_some()
+    }
+
+    /// The name of the topic that stores its records: its base, or itself.
+    pub fn stored_name(&self) -> &str {
+        self.view_of.as_deref().unwrap_or(&self.name)
+    }
+
     /// The fewest replicas of any partition, because a reassignment adds replicas for a while.
     /// `None` if the topic has no partitions, as while it is being created.
     pub fn replication_factor(&self) -> Option<usize> {
@@ -337,10 +351,16 @@ fn topic_of(name: &str, topic: &MetadataResponseTopic<'_>) -> Topic {
         };
         (partition.partition_index, known)
     });
+    // The broker names the base within its tenant, also to an operator who sees `TENANT/NAME`.
+    let view_of = topic.view_of.as_deref().map(|base| match split(name) {
+        Some((tenant, _)) => Arc::from(joined(tenant, base)),
+        None => Arc::from(base),
+    });
     Topic {
         name: name.into(),
         id: topic.topic_id,
         is_internal: topic.is_internal,
+        view_of,
         partitions: partitions.collect(),
     }
 }
@@ -367,6 +387,7 @@ mod tests {
             name: "t".into(),
             id: TopicId([1; 16]),
             is_internal: false,
+            view_of: None,
             partitions: [(0, partition)].into(),
         };
         ClusterView {

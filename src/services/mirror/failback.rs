@@ -209,9 +209,10 @@ pub(crate) fn topics_left_out(
         .map(|one| one.name.as_str())
         .chain(returning.iter().map(|one| &*one.own.name))
         .collect();
-    let names = view.topics.iter().map(|topic| &*topic.name);
-    let names = names.filter(|name| selection.has_topic(name) && !covered.contains(name));
-    Ok(names.map(str::to_owned).collect())
+    let left_out = view.topics.iter().filter(|topic| {
+        selection.has_topic(&topic.name) && !covered.contains(topic.stored_name())
+    });
+    Ok(left_out.map(|topic| topic.name.to_string()).collect())
 }
 
 impl FailbackTopic {

@@ -25,6 +25,7 @@ use crate::status;
 use crate::status::{LinkStatus, TopicStatus};
 use crate::tail_file::RecordLine;
 use crate::torn::{ProducerAtRisk, add_risks_to_report};
+use crate::views::ViewBases;
 
 /// How long a failover waits for the status topic to get a leader. An election takes less.
 const STATUS_PATIENCE: Duration = Duration::from_secs(15);
@@ -229,6 +230,8 @@ impl Failover<'_> {
             return Ok(prepared);
         }
         topics.retain(|it| it.state.is_mirror() && !it.state.is_unsettled() && !keeps_its_tail(it));
+        let views = ViewBases::of_cluster(client)?;
+        let copies = ViewBases::of_link(client, self.name)?;
         let mut rewind = Rewind::new(cut, &status);
         for topic in topics {
             let planned = rewind.find_tails(client, topic).and_then(|()| {
@@ -249,10 +252,15 @@ impl Failover<'_> {
             }
         }
         if !self.dry_run {
-            prepared.notes = rewind.move_groups(client);
+            prepared.notes = rewind.move_groups(client, &views, &copies);
             prepared.has_unmoved_groups = !prepared.notes.is_empty();
         }
-        let losing: BTreeSet<&str> = rewind.tails.keys().map(|it| &*it.topic).collect();
+        let mut losing: BTreeSet<&str> = rewind.tails.keys().map(|it| &*it.topic).collect();
+        for (view, base) in views.pairs() {
+            if losing.contains(base) {
+                losing.insert(view);
+            }
+        }
         if !losing.is_empty() {
             prepared.notes.extend((self.void_queries)(client, &losing));
         }
@@ -501,7 +509,7 @@ fn build_report(
             .iter()
             .map(|name| group_risk_note(name));
         report.notes.extend(risks);
-        report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, offsets, settings and ACLs".to_owned());
+        report.notes.push("what the source changed after its last answer, or while the link was paused, is missing too: topics, views, offsets, settings and ACLs".to_owned());
         prepared.add_to_report(&mut report);
         add_risks_to_report(client, status, cut, all, &mut report);
     }

@@ -1,4 +1,4 @@
-//! Copies everything except records from a source: topics, configs, group offsets, ACLs and
+//! Copies everything except records from a source: topics, views, configs, group offsets, ACLs and
 //! tenants. Also measures the lag, and runs the link's job.
 //!
 //! Only the node that leads the status topic does this, in one round each second. Every step
@@ -17,6 +17,7 @@ mod starts;
 mod tenants;
 mod topics;
 mod verify;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -76,8 +77,9 @@ struct LinkFollower {
     log_starts: fronts::LogStarts,
     groups: groups::GroupPass,
     tenants: tenants::Tenants,
+    views: views::FollowedViews,
     resource_names: acls::KnownNames,
-    /// Why ACLs, tenants or configs may be out of date. A promotion waits while this is set.
+    /// Why ACLs, tenants, views or configs may be out of date. A promotion waits while this is set.
     promotion_blocker: Option<String>,
     settings_compared: Option<Instant>,
     tenants_counted: Option<Instant>,
@@ -173,6 +175,7 @@ impl LinkFollower {
         let status = status::read_link_status(local.client()?, &link.name, link.created_ms)?;
         Ok(LinkFollower {
             link: Arc::clone(link),
+            views: views::FollowedViews::read(local.client()?, &link.name)?,
             local,
             source: SourceClient::new(link.settings.source.clone(), link),
             // The previous follower's notes stay until one round has reached the source, because a
@@ -376,12 +379,14 @@ impl LinkFollower {
         Ok(snapshot)
     }
 
-    /// Copies topic configs, tenants, ACLs and record deletions.
+    /// Copies topic configs, tenants, ACLs, views and record deletions.
     fn follow_configs_and_access(&mut self, snapshot: &RoundSnapshot) {
         self.promotion_blocker = None;
         let outcome = self.follow_settings(snapshot);
         self.record_step_outcome("settings", outcome);
-        self.follow_tenants_and_acls(&snapshot.view);
+        let has_acls = self.follow_tenants_and_acls(&snapshot.view);
+        let outcome = self.follow_views(snapshot, has_acls);
+        self.record_step_outcome("views", outcome);
         if let Ok(notes) = self.check_group_listing() {
             self.set_notes("hidden groups", notes);
         }

@@ -28,6 +28,7 @@
 //! | which cluster a link accepts as its source | `identity` |
 //! | which schema ids stop a topic | `schema_guard` |
 //! | how a failover keeps transactions whole, and which it may tear | `cut`, `follow/cuts`, `rewind`; `torn` |
+//! | how views are copied | `views`, `follow/views` |
 //! | what other services learn about copied schemas | `origin` |
 #![forbid(unsafe_code)]
 
@@ -57,6 +58,7 @@ mod source;
 mod status;
 mod tail_file;
 mod torn;
+mod views;
 
 pub use assessment::{Assessment, CopiedQuotas, allows_everyone_without_acls, quotas_to_copy};
 pub use error::MirrorError;
@@ -80,3 +82,4 @@ pub use settings::LinkSettings;
 pub use status::{JobState, JobStatus, TopicVerdict};
 pub use tail_file::RecordLine;
 pub use torn::{CommitsAtRisk, ProducerAtRisk};
+pub use views::{ViewBases, ViewDefinition, new_view, view_definitions};

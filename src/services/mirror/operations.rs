@@ -1,6 +1,7 @@
 //! The operations on links, for the commands and the REST API. Nothing here prints, and each
 //! operation may be run again after a crash.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use streambus_client::blocking::Client;
@@ -20,6 +21,7 @@ use crate::schema_guard::check_subjects;
 use crate::secret::{LinkSecret, SourceSecurity};
 use crate::settings::{LinkSettings, check_name, tenant_of};
 use crate::status::JobStatus;
+use crate::views::ViewBases;
 use crate::{identity, status};
 
 /// The largest secret that the broker stores.
@@ -388,10 +390,19 @@ pub fn preview(
     let cluster = view.cluster_id.as_deref();
     check_subjects(client, &mut source, cluster, settings, &found.new)?;
     let hidden = Vec::from_iter(hidden_schemas_note(&mut source, &view, settings)?);
+    let mirrored = topics_of_link(&mirrors, name).into_iter();
+    let mut bases: BTreeSet<&str> = mirrored.map(|it| &*it.name).collect();
+    bases.extend(found.new.iter().map(|it| &*it.name));
+    let present = ViewBases::of_cluster(client)?;
+    let views = view.topics.iter().filter(|it| {
+        let has_base = it.view_of.as_deref().is_some_and(|it| bases.contains(it));
+        has_base && selection.has_topic(&it.name) && !present.has(&it.name)
+    });
+    let new = found.new.iter().copied().chain(views);
     Ok(LinkPreview {
         exposure: exposure_warning(client, &mut source, settings, &found.new)?,
         assessment: assesses.then(|| assess(client, &mut source, settings, &found.new)),
-        topics: found.new.iter().map(|it| it.name.to_string()).collect(),
+        topics: new.map(|it| it.name.to_string()).collect(),
         notes: [found.notes, hidden, settings.unlisted_topic_notes(&view)].concat(),
     })
 }

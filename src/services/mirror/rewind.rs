@@ -29,6 +29,7 @@ use crate::requests::{available_high_watermarks, qualified_name, tenant_client};
 use crate::settings::tenant_of;
 use crate::status::LinkStatus;
 use crate::tail_file::{RecordLine, TailFile};
+use crate::views::ViewBases;
 pub(crate) use tail::RewoundTail;
 
 /// The stop reason of a topic while a failover saves its tail.
@@ -205,11 +206,17 @@ impl<'a> Rewind<'a> {
 
     /// Gives each transactional group its offsets from the cut. Moves each other group that is
     /// beyond the new log ends back to them. Returns a note for each group that could not be moved.
-    pub(crate) fn move_groups(&self, client: &mut Client) -> Vec<String> {
+    /// `views` are all of the cluster, and `copies` those of the link.
+    pub(crate) fn move_groups(
+        &self,
+        client: &mut Client,
+        views: &ViewBases,
+        copies: &ViewBases,
+    ) -> Vec<String> {
         let mut notes = Vec::new();
         for group in &self.cut.groups {
             let name = qualified_name(group.tenant.as_deref(), &group.id);
-            let commit = |client: &mut Client| self.commit_cut_offsets(client, group);
+            let commit = |client: &mut Client| self.commit_cut_offsets(client, group, copies);
             if let Err(error) = as_tenant(client, group.tenant.as_deref(), commit) {
                 notes.push(format!("group {name:?} keeps its offsets: {error}"));
             }
@@ -221,7 +228,7 @@ impl<'a> Rewind<'a> {
         let tenants: BTreeSet<_> = ends.keys().map(|it| tenant_of(&it.topic)).inserted();
         for tenant in tenants {
             let moved = as_tenant(client, tenant, |client| {
-                for group in groups::find_beyond_cuts(client, tenant, &ends)? {
+                for group in groups::find_beyond_cuts(client, tenant, &ends, views)? {
                     if let Err(why) = groups::move_back(client, &group, Duration::ZERO) {
                         notes.push(why.to_string());
                     }
@@ -238,16 +245,16 @@ impl<'a> Rewind<'a> {
     }
 
     /// Commits a group's offsets from the cut, capped at the log ends after the rewind.
-    fn commit_cut_offsets(&self, client: &mut Client, group: &GroupCut) -> Result<()> {
+    fn commit_cut_offsets(&self, client: &mut Client, group: &GroupCut, copies: &ViewBases) -> Result<()> {
+        let tenant = group.tenant.as_deref();
         let clamped = group.positions().into_iter().filter_map(|(it, mut one)| {
-            let topic = qualified_name(group.tenant.as_deref(), &it.topic);
-            let end: Offset = *self.ends.get(&TopicPartition::new(topic, it.index))?;
+            let end: Offset = *self.ends.get(&copies.log_of(tenant, &it))?;
             one.commit.offset = one.commit.offset.min(end);
             Some((it, one))
         });
         let mut positions: GroupPositions = clamped.inserted();
         if !positions.is_empty() {
-            client.fit_epochs(&mut positions)?;
+            copies.fit_epochs(client, tenant, &mut positions)?;
             client.set_group_positions(&group.id, &positions)?;
         }
         Ok(())

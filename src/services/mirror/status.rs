@@ -177,7 +177,7 @@ pub enum JobState {
 pub struct TopicVerdict {
     /// The topic's name.
     pub name: String,
-    /// `batches`, or `keys` for a compacted topic.
+    /// `batches`, `keys` for a compacted topic, or `definitions` for a view.
     pub unit: String,
     /// How many batches or keys were compared.
     pub compared: u64,

@@ -6,7 +6,7 @@ use streambus_proto::recovery::InternalTopic;
 
 use crate::cluster::rights::{self, AclSet};
 use crate::cluster::{is_final, own_name, tenant_of, tenants};
-use crate::manifest::{Contents, SavedAcl, SavedTopic};
+use crate::manifest::{Contents, SavedAcl};
 use crate::{BackupError, Connector};
 
 /// Saves each ACL of a topic under that topic's name alone. Returns whether the backup has them
@@ -23,10 +23,11 @@ pub(super) fn save(
         has_all &= kept.is_some();
         kept.unwrap_or_default()
     };
-    contents.acls = stored(of_topics(client, None, &contents.topics)?);
+    let names: Vec<String> = contents.names().cloned().collect();
+    contents.acls = stored(of_topics(client, None, &names)?);
     for tenant in &mut contents.tenants {
         let mut within = tenants::connect_within(connector, &tenant.id)?;
-        tenant.acls = stored(of_topics(&mut within, Some(&tenant.id), &contents.topics)?);
+        tenant.acls = stored(of_topics(&mut within, Some(&tenant.id), &names)?);
     }
     Ok(has_all)
 }
@@ -35,11 +36,11 @@ pub(super) fn save(
 fn of_topics(
     client: &mut Client,
     tenant: Option<&str>,
-    topics: &[SavedTopic],
+    topics: &[String],
 ) -> Result<Option<Vec<SavedAcl>>, ClientError> {
     // A wildcard opens no protected topic, and an ACL with its name would.
     let is_own = |name: &&String| tenant_of(name) == tenant && InternalTopic::named(name).is_none();
-    let names: Vec<_> = topics.iter().map(|it| &it.name).filter(is_own).collect();
+    let names: Vec<_> = topics.iter().filter(is_own).collect();
     if names.is_empty() {
         return Ok(Some(Vec::new()));
     }

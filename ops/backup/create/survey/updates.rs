@@ -1,6 +1,6 @@
 //! Brings the partitions and the groups of a survey up to the time of a cut.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use streambus_client::blocking::{Client, Cut, TransactionFilter};
@@ -60,6 +60,7 @@ impl Survey {
             let name = &*topic.name;
             topic.partitions.len() > known.get(name).map_or(0, |one| one.partitions.len())
                 && !topic.is_internal
+                && !topic.is_view()
                 && name != InternalTopic::AUDIT.name()
                 && is_chosen(name, search.pattern)
                 && !search.outputs.contains(name)
@@ -105,6 +106,8 @@ impl Survey {
 
     /// Gives the groups that transactions commit for their offsets in the cut.
     pub(in crate::create) fn adopt_groups(&mut self, cut: &Cut, search: &CutSearch<'_>) {
+        let mut covered: BTreeSet<String> = cut.topics.keys().cloned().inserted();
+        covered.extend(self.contents.views_of(&covered));
         for ((tenant, id), positions) in &cut.groups {
             let mut tenants = self.contents.tenants.iter_mut();
             let groups = match tenant {
@@ -130,8 +133,9 @@ impl Survey {
             if offsets.iter().any(|it| search.outputs.contains(&it.topic)) {
                 continue;
             }
-            offsets.retain(|one| !cut.topics.contains_key(&one.topic));
-            offsets.extend(positions.iter().map(|(partition, one)| SavedOffset {
+            offsets.retain(|one| !covered.contains(&one.topic));
+            let positions = positions.iter().filter(|it| covered.contains(&*it.0.topic));
+            offsets.extend(positions.map(|(partition, one)| SavedOffset {
                 topic: partition.topic.to_string(),
                 partition: partition.index,
                 offset: one.commit.offset.0,
@@ -147,12 +151,7 @@ impl Survey {
         client: &mut Client,
         search: &CutSearch<'_>,
     ) -> Result<Commits, BackupError> {
-        let names = self
-            .contents
-            .topics
-            .iter()
-            .map(|it| it.name.clone())
-            .collect();
+        let names = self.contents.names().cloned().collect();
         let (groups, mut all) = self.watch_groups(client, None, &names, search)?;
         merge(&mut self.contents.groups, groups, search);
         for place in 0..self.contents.tenants.len() {

@@ -49,6 +49,12 @@ fn for_error(error: &BackupError) -> String {
         BackupError::TopicsExist(_) => {
             "; delete such a topic first, restore it with --topic and --as under another name, or give --skip-existing"
         }
+        BackupError::ViewsUnsupported(_) => {
+            "; run `streambus cluster upgrade finalize`, or give --no-views"
+        }
+        BackupError::ForeignBase { .. } => {
+            "; name the base with --topic too, or name a restored copy of it with --set view.of=NAME"
+        }
         BackupError::Undecided(parts) => &for_undecided(parts),
         BackupError::NoAuthorizer => "; turn that on, or accept open topics with --skip acls",
         BackupError::UnknownAcls => FOR_UNKNOWN_ACLS,
@@ -109,6 +115,8 @@ pub(super) fn for_warning(warning: &Warning) -> String {
             "; --id chooses it"
         }
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
+        Warning::ViewsLeftOut(_) => "; name each with --topic",
+        Warning::ViewsClosed(_) => "; allow that, or set view.owner with `streambus topic alter`",
         Warning::ReusedSchemaIds => {
             "; run `streambus cluster upgrade finalize` before the next change of schemas"
         }
@@ -134,6 +142,9 @@ pub(super) fn for_failure(failure: &RestoreFailure) -> String {
             )
         }
         RestoreFailure::Query { .. } => format!("{failure}; --skip queries leaves queries out"),
+        RestoreFailure::View { view, cause } => {
+            format!("{failure}{}; only --topic {view} tries it again", remedy(cause))
+        }
         RestoreFailure::Defaults(_) => {
             format!("{failure}; `streambus topic alter` sets other values")
         }

@@ -72,6 +72,7 @@ struct CreateOutput<'a> {
     backup: ListedBackup<'a>,
     warnings: Vec<String>,
     queries: u64,
+    views: u64,
     not_carried: Vec<String>,
 }
 
@@ -135,11 +136,14 @@ impl CreateBackup {
                 backup: ListedBackup::of(&summary),
                 warnings,
                 queries: created.queries,
+                views: created.views,
                 not_carried: never_carried(),
             }));
         }
+        let views = Some(created.views).filter(|views| *views > 0);
+        let views = views.map_or_default(|views| format!(" {},", count(views, "view")));
         print(&format!(
-            "created backup {}: {}, {}, {}, {}, {}; {}, of which {} are new\n",
+            "created backup {}: {},{views} {}, {}, {}, {}; {}, of which {} are new\n",
             summary.id,
             count(summary.topics, "topic"),
             count(summary.records, "record"),

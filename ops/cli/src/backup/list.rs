@@ -77,7 +77,7 @@ impl ListBackups {
             let rows = topics.iter().map(|topic| {
                 let partitions = topic.partitions.len().to_string();
                 vec![
-                    plain(&topic.name),
+                    super::shown_name(&topic.name, topic.view_of.as_deref()),
                     partitions,
                     topic.records.to_string(),
                     bytes(topic.bytes),
@@ -115,6 +115,8 @@ impl ListedBackup<'_> {
 struct SavedTopic<'a> {
     name: &'a str,
     id: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view_of: Option<&'a str>,
     replication_factor: i16,
     settings: &'a BTreeMap<String, String>,
     records: u64,
@@ -140,6 +142,7 @@ impl SavedTopic<'_> {
         SavedTopic {
             name: &topic.name,
             id: &topic.id,
+            view_of: topic.view_of.as_deref(),
             replication_factor: topic.replication_factor,
             settings: &topic.settings,
             records: topic.records,

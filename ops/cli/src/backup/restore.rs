@@ -32,7 +32,7 @@ pub(super) struct RestoreBackup {
     /// only backups of the cluster with this id, if the location has those of several
     #[argh(option)]
     cluster: Option<String>,
-    /// only this topic, with its group offsets; may be repeated
+    /// only this topic or view, with its group offsets; may be repeated
     #[argh(option)]
     topic: Vec<String>,
     /// another name for the one --topic; groups get no offsets for it
@@ -60,6 +60,9 @@ pub(super) struct RestoreBackup {
     /// restore no schemas, and do not compare the ids in records with the cluster's
     #[argh(switch)]
     no_schemas: bool,
+    /// restore no views, unless --topic names them
+    #[argh(switch)]
+    no_views: bool,
     /// leave out the topics that the cluster has already
     #[argh(switch)]
     skip_existing: bool,
@@ -134,6 +137,7 @@ impl RestoreBackup {
             skip: self.skip.clone(),
             bring: self.bring.clone(),
             no_schemas: self.no_schemas,
+            no_views: self.no_views,
             skip_existing: self.skip_existing,
             dry_run: self.dry_run,
             parallel: self.parallel,
@@ -238,6 +242,8 @@ struct RestoreOutput<'a> {
 #[derive(Serialize)]
 struct TopicOutcome<'a> {
     name: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view_of: Option<&'a str>,
     state: &'static str,
     log_ends: &'a [i64],
     aborted_transactions: i64,
@@ -251,6 +257,7 @@ fn to_json(
 ) -> String {
     let topics = report.topics.iter().map(|topic| TopicOutcome {
         name: &topic.name,
+        view_of: topic.view_of.as_deref(),
         state: words(topic.state),
         log_ends: &topic.log_ends,
         aborted_transactions: topic.aborted_transactions,
@@ -276,7 +283,7 @@ fn to_json(
 fn to_text(report: &RestoreReport, dry_run: bool) -> String {
     let rows = report.topics.iter().map(|one| {
         vec![
-            plain(&one.name),
+            super::shown_name(&one.name, one.view_of.as_deref()),
             one.partitions.to_string(),
             words(one.state).to_owned(),
         ]

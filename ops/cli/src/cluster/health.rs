@@ -197,6 +197,7 @@ mod tests {
             name: "t".into(),
             id: TopicId::ZERO,
             is_internal: false,
+            view_of: None,
             partitions: partitions
                 .iter()
                 .map(|one| (one.index, one.clone()))

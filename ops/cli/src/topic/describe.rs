@@ -462,6 +462,7 @@ mod tests {
             name: "orders".into(),
             id: TopicId([0; 16]),
             is_internal: false,
+            view_of: None,
             partitions: BTreeMap::from([(0, partition)]),
         }
     }

@@ -178,6 +178,7 @@ mod tests {
             name: "t".into(),
             id: TopicId([topic; 16]),
             is_internal: false,
+            view_of: None,
             partitions: [(0, partition)].into(),
         };
         let broker = Broker {

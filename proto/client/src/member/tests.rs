@@ -26,6 +26,7 @@ fn topic() -> Topic {
         name: Arc::from("t"),
         id: ID,
         is_internal: false,
+        view_of: None,
         partitions: (0..4)
             .map(|index| (index, partition(index)))
             .collect::<BTreeMap<_, _>>(),

@@ -20,6 +20,7 @@ use crate::options::{LinkOptions, edit_link_options, find_link, latest_mirrors};
 use crate::requests::{all_tenants_client, now_ms, qualified_name, tenant_client};
 use crate::settings::{LinkSelection, is_schemas_topic, may_use_schemas, tenant_of};
 use crate::tail_file::RecordLine;
+use crate::views::ViewBases;
 
 /// How long requests to either cluster are retried. A leader election takes less.
 const RETRY_TIMEOUT: Duration = Duration::from_secs(30);
@@ -102,7 +103,8 @@ impl Failback<'_> {
         selection: &LinkSelection,
         topics: &[FailbackTopic],
     ) -> Result<()> {
-        let view = client.metadata(None)?;
+        let mut view = client.metadata(None)?;
+        view.topics.retain(|it| !it.is_view());
         let source_mirrors = latest_mirrors(new_source, false)?;
         let tenants: BTreeSet<_> = view
             .topics
@@ -239,6 +241,7 @@ impl Failback<'_> {
     /// Moves groups back to the cuts, and pauses queries. They would otherwise skip the new records
     /// that get the removed offsets.
     fn move_readers(&self, client: &mut Client, tails: &[Tail]) -> Result<()> {
+        let views = ViewBases::of_cluster(client)?;
         let mut topics = BTreeMap::new();
         for tail in tails {
             *topics.entry(&*tail.topic).or_default() |= tail.loses_records();
@@ -257,6 +260,11 @@ impl Failback<'_> {
             )
         });
         let ends = ends.collect();
+        for (view, base) in views.pairs() {
+            if let Some(loses_records) = topics.get(base).copied() {
+                topics.insert(view, loses_records);
+            }
+        }
         for tenant in topics
             .keys()
             .map(|name| tenant_of(name))
@@ -266,7 +274,7 @@ impl Failback<'_> {
                 Some(id) => &mut tenant_client(client, id)?,
                 None => &mut *client,
             };
-            for beyond in groups::find_beyond_cuts(client, tenant, &ends)? {
+            for beyond in groups::find_beyond_cuts(client, tenant, &ends, &views)? {
                 (self.note)(&format!(
                     "group {:?} has read beyond the cut in {}; it moves back once it has no members here",
                     qualified_name(tenant, &beyond.group.id),

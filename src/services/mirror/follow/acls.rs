@@ -226,6 +226,7 @@ impl LinkFollower {
                     .iter()
                     .map(|it| it.name.clone()),
             )
+            .chain(self.views.bases.pairs().map(|(view, _)| view.to_owned()))
             .inserted();
         local_only.retain(|name| {
             !mirrored.contains(name)
@@ -327,7 +328,7 @@ impl LinkFollower {
 
     /// Adds to `wanted` the revoked ACLs that a local topic still needs:
     ///
-    /// * A topic that has switched keeps the ACLs that name it literally.
+    /// * A topic that has switched keeps the ACLs that name it literally, and so do its views.
     /// * If this cluster allows everyone on a topic without ACLs, a topic keeps its last ACLs.
     fn keep_needed_acls(
         &mut self,
@@ -351,10 +352,12 @@ impl LinkFollower {
         let switched: BTreeSet<_> = all
             .iter()
             .filter(|it| it.state == MirrorState::Writable)
-            .map(|it| &it.name)
+            .map(|it| &*it.name)
             .inserted();
-        let has_switched =
-            |acl: &mut &Acl| acl.pattern == PatternType::Literal && switched.contains(&acl.name);
+        let has_switched = |acl: &mut &Acl| {
+            acl.pattern == PatternType::Literal
+                && switched.contains(self.views.bases.stored(&acl.name))
+        };
         wanted.extend(revoked.extract_if(.., has_switched).cloned());
         if revoked.is_empty() || !allows_everyone_without_acls(self.local.client()?)? {
             return Ok(());

@@ -20,6 +20,7 @@ use crate::error::Result;
 use crate::options::{find_link, topics_of_link};
 use crate::requests::{available_high_watermarks, now_ms};
 use crate::rewind::is_failing_over;
+use crate::views::ViewBases;
 
 /// The most cuts that wait for the mirror. A link that lags by an hour has about one each minute.
 const PENDING_MAX: usize = 64;
@@ -189,12 +190,13 @@ impl LinkFollower {
             cut.topics.insert(topic.name.clone(), topic_cut);
         }
         let selection = &self.link.selection;
+        let views = ViewBases::among(&snapshot.view.topics);
         for ((tenant, id), positions) in found.groups {
             if is_query_state(&id) || (tenant.is_none() && !selection.groups.matches(&id)) {
                 continue;
             }
             for (partition, position) in &positions {
-                if let Some(topic) = cut.topics.get_mut(&*partition.topic) {
+                if let Some(topic) = cut.topics.get_mut(views.stored(&partition.topic)) {
                     topic.record_consumed(partition.index, position.commit.offset);
                 }
             }

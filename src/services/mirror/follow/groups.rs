@@ -1,13 +1,13 @@
 //! Follows the offsets that groups commit at the source.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, GroupPositions, ListedGroup, Offsets, ShareTopics};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gathered;
 use streambus_client::mirror::MirrorState;
-use streambus_client::partition::TopicPartition;
 use streambus_proto::acl::{AclFilter, AclOperation};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
@@ -346,15 +346,13 @@ impl LinkFollower {
             listed: group,
         } = source_group;
         self.note_unread_offsets(tenant.as_deref(), &group.id, &positions);
+        let views = Arc::clone(&self.views.bases);
         let local = self.clients_for(tenant.as_deref())?.local;
         let clamped = positions
             .into_iter()
             .filter_map(|(partition, mut position)| {
-                let qualified = TopicPartition::new(
-                    qualified_name(tenant.as_deref(), &partition.topic),
-                    partition.index,
-                );
-                position.commit.offset = position.commit.offset.min(*ends.get(&qualified)?);
+                let log = views.log_of(tenant.as_deref(), &partition);
+                position.commit.offset = position.commit.offset.min(*ends.get(&log)?);
                 Some((partition, position))
             });
         let mut wanted: GroupPositions = clamped.inserted();
@@ -373,7 +371,7 @@ impl LinkFollower {
                 local_position.commit != position.commit || has_other_epoch
             })
         });
-        local.fit_epochs(&mut wanted)?;
+        views.fit_epochs(local, tenant.as_deref(), &mut wanted)?;
         wanted.retain(|partition, position| local_positions.get(partition) != Some(position));
         Ok(Some(GroupUpdate::Offsets(wanted)))
     }
@@ -388,8 +386,7 @@ impl LinkFollower {
         let name = qualified_name(tenant, group);
         let mut unread = 0;
         for (partition, one) in positions {
-            let stored =
-                TopicPartition::new(qualified_name(tenant, &partition.topic), partition.index);
+            let stored = self.views.bases.log_of(tenant, partition);
             if let Some(removed) = self.log_starts.removed.get(&stored) {
                 unread += (removed.end - removed.start.max(one.commit.offset.0)).max(0);
             }
@@ -416,7 +413,8 @@ impl LinkFollower {
         let tenant = group.tenant.as_deref();
         let follows = |topic: &str| {
             let name = qualified_name(tenant, topic);
-            let place = topics.binary_search_by(|topic| topic.name.cmp(&name));
+            let name = self.views.bases.stored(&name);
+            let place = topics.binary_search_by(|topic| topic.name.as_str().cmp(name));
             !place.is_ok_and(|at| {
                 let topic = &topics[at];
                 !topic.state.is_mirror()

@@ -225,7 +225,8 @@ impl LinkFollower {
         let chosen = Pattern::topics_or_all(job.topics.as_deref())?;
         let linked = self.link.topics();
         let linked = linked.iter().chain(&snapshot.topics);
-        let linked: BTreeSet<&str> = linked.map(|it| &*it.name).inserted();
+        let views = self.views.bases.pairs().map(|(view, _)| view);
+        let linked: BTreeSet<&str> = linked.map(|it| &*it.name).chain(views).inserted();
         let selected = snapshot.view.topics.iter().filter(|it| {
             !it.is_internal && self.link.selection.has_topic(&it.name) && chosen.matches(&it.name)
         });
@@ -258,7 +259,7 @@ impl LinkFollower {
         let is_shared = |topic: &MirroredTopic| {
             is_schemas_topic(&topic.name)
                 && snapshot.view.topics.iter().any(|it| {
-                    may_use_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
+                    !it.is_view() && may_use_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
                 })
         };
         let (staying_writable, to_freeze): (Vec<_>, Vec<_>) =

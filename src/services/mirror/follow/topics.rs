@@ -64,7 +64,7 @@ pub(crate) fn plan_new_topics<'v>(
         .inserted();
     let is_wanted = |topic: &&Topic| {
         let is_new = !linked.contains(&*topic.name) && !topic.partitions.is_empty();
-        is_new && !topic.is_internal && selection.has_topic(&topic.name)
+        is_new && !topic.is_internal && !topic.is_view() && selection.has_topic(&topic.name)
     };
     let wanted: Vec<&Topic> = view.topics.iter().filter(is_wanted).collect();
     let names: Vec<&str> = wanted.iter().map(|topic| &*topic.name).collect();

@@ -1,8 +1,11 @@
 //! Runs a comparison of both sides on a thread of its own, because it reads whole topics.
 
+use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
 
 use streambus_client::blocking::Client;
+use streambus_client::router::Topic;
+use streambus_proto::inserted::Inserted;
 
 use super::LinkFollower;
 use crate::compare::compare_topic;
@@ -14,6 +17,9 @@ use crate::pattern::Pattern;
 use crate::settings::is_schemas_topic;
 use crate::source::connect;
 use crate::status::{JobState, JobStatus, TopicVerdict};
+use crate::views::view_definitions;
+
+const NO_COPY: &str = "the link selects it, and has no copy";
 
 /// A running `verify` job. Dropping it cancels the comparing thread.
 pub(super) struct Verification {
@@ -42,6 +48,13 @@ impl Verification {
             chosen.matches(&topic.name) && (with_switched || topic.state.is_mirror())
         });
         let mut absent = source.metadata(None)?.topics;
+        let mut views: Vec<Topic> = absent.extract_if(.., |it| it.is_view()).collect();
+        let mirroring = topics.iter().filter(|it| it.state.is_mirror());
+        let bases: BTreeSet<Option<&str>> = mirroring.map(|it| Some(&*it.name)).inserted();
+        views.retain(|it| {
+            link.selection.has_topic(&it.name) && bases.contains(&it.view_of.as_deref())
+        });
+        let of_views = compare_views(&mut source, local, &views)?;
         absent.retain(|it| {
             // With a context, the user has imported the schemas.
             let is_imported =
@@ -54,12 +67,12 @@ impl Verification {
         });
         let verdicts = absent.iter().map(|topic| TopicVerdict {
             name: topic.name.to_string(),
-            difference: Some("the link selects it, and has no copy".to_owned()),
+            difference: Some(NO_COPY.to_owned()),
             ..TopicVerdict::default()
         });
         let verification = Verification {
-            verdicts: Arc::new(Mutex::new(verdicts.collect())),
-            topics: topics.len() + absent.len(),
+            verdicts: Arc::new(Mutex::new(verdicts.chain(of_views).collect())),
+            topics: topics.len() + absent.len() + views.len(),
         };
         let verdicts = Arc::downgrade(&verification.verdicts);
         let link = Arc::clone(link);
@@ -83,6 +96,32 @@ impl Verification {
         })?;
         Ok(verification)
     }
+}
+
+/// A verdict for each of the source's views. A view has no records, so its definition is compared.
+fn compare_views(
+    source: &mut Client,
+    local: &mut Client,
+    views: &[Topic],
+) -> Result<Vec<TopicVerdict>> {
+    let names: Vec<&str> = views.iter().map(|it| &*it.name).collect();
+    let (originals, _) = view_definitions(source, &names)?.partial();
+    let (copies, _) = view_definitions(local, &names)?.partial();
+    let verdicts = names.iter().map(|name| {
+        let difference = match (originals.get(*name), copies.get(*name)) {
+            (None, _) => Some("it cannot be compared: the source does not show its settings"),
+            (_, None) => Some(NO_COPY),
+            (original, copy) => (original != copy).then_some("its filter or its owner differs"),
+        };
+        TopicVerdict {
+            name: (*name).to_owned(),
+            unit: "definitions".to_owned(),
+            compared: 1,
+            difference: difference.map(str::to_owned),
+            ..TopicVerdict::default()
+        }
+    });
+    Ok(verdicts.collect())
 }
 
 impl LinkFollower {
