@@ -9,6 +9,7 @@
 //! | check every record of a batch, in steps | [`RecordScan`] |
 //! | read all records at once (clients and compaction) | [`BatchView::records`] |
 //! | build a batch, or recompress one | [`BatchBuilder`], [`BatchRewrite`] |
+//! | copy some records of a batch (views) | [`BatchExcerpt`] |
 //!
 //! Decompression is limited by [`DecompressLimits`]. Nothing here allocates by a number from the
 //! wire, and nothing panics on any input.
@@ -27,6 +28,7 @@ mod cursor;
 mod decompress;
 mod encoder;
 mod error;
+mod excerpt;
 mod header;
 mod patch;
 mod record;
@@ -43,6 +45,7 @@ pub use compression::{Codec, DecompressLimits};
 pub use control::{AbortedTransaction, ControlKind, Decision, EndTransactionMarker};
 pub use decompress::{Decompressor, Progress, STEP_BYTES};
 pub use error::RecordsError;
+pub use excerpt::BatchExcerpt;
 pub use header::BatchHeader;
 pub use patch::{
     set_base_offset, set_log_append_time, set_max_timestamp, set_partition_leader_epoch,

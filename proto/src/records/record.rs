@@ -30,6 +30,26 @@ pub struct Record<'a> {
     pub headers: Headers<'a>,
 }
 
+impl<'a> Record<'a> {
+    /// Splits the first record off decompressed records. Returns it and the remaining bytes. Its
+    /// batch is unknown here, so its offset and its timestamp are only the deltas.
+    ///
+    /// # Errors
+    /// [`RecordsError::Corrupt`].
+    pub fn split_first(bytes: &'a [u8]) -> Result<(Record<'a>, &'a [u8]), RecordsError> {
+        let mut records = RecordIter {
+            cursor: Cursor::new(bytes),
+            left: 1,
+            done: false,
+            base_offset: Offset(0),
+            base_timestamp: 0,
+            append_time: None,
+        };
+        let record = records.read()?;
+        Ok((record, records.cursor.rest()))
+    }
+}
+
 /// One header of a record.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Header<'a> {
@@ -128,6 +148,11 @@ impl<'a> RecordIter<'a> {
         })
     }
 
+    #[expect(
+        clippy::inline_always,
+        reason = "a call for each record slows consumers"
+    )]
+    #[inline(always)]
     fn read(&mut self) -> Result<Record<'a>, RecordsError> {
         let length = self.cursor.length()?;
         let mut record = Cursor::new(self.cursor.take(length)?);
