@@ -70,7 +70,7 @@ pub use self::lookup::KeyHit;
 pub use self::open::{RecoveredPartition, Recovery};
 pub(crate) use self::open::{free_name, name_adopted};
 pub use self::producers::{ProducedBatch, ProducerReplay};
-pub use self::read::{Batches, ColdRead, ReadPlan};
+pub use self::read::{Batches, ColdRead, LogVersion, ReadPlan};
 use self::readers::ColdReaders;
 pub use self::restore::DamagedBlock;
 use self::state::{State, Status};

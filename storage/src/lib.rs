@@ -249,8 +249,8 @@ pub use config::{AdoptionRules, LaneConfig, SyncMode};
 pub use damage::Damage;
 pub use error::{AppendError, StorageError};
 pub use lane::{
-    Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, ProducedBatch, ProducerReplay,
-    ReadPlan, RecoveredPartition, Recovery, TimestampHit,
+    Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, LogVersion, ProducedBatch,
+    ProducerReplay, ReadPlan, RecoveredPartition, Recovery, TimestampHit,
 };
 pub use observer::{CommitMeasurement, LaneObserver, ProducerBytes, SlowCommit, Snapshot};
 pub use retention::{Expiry, RetentionUnit};

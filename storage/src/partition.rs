@@ -217,6 +217,8 @@ pub(crate) struct Partition {
     pub(crate) cuts: Vec<Cut>,
     /// The number of truncations since the lane was opened.
     pub(crate) truncations: u32,
+    /// How often compaction has removed records since then.
+    pub(crate) compactions: u32,
     /// How often the owner has said since then that it must not be cleaned.
     pub(crate) clean_withdrawals: u32,
     /// The bytes of the batches that were appended since then.
@@ -268,6 +270,7 @@ impl Partition {
             inherited: None,
             cuts: Vec::new(),
             truncations: 0,
+            compactions: 0,
             clean_withdrawals: 0,
             appended_bytes: 0,
             producers_unseen: false,

@@ -84,6 +84,16 @@ impl Batches {
     }
 }
 
+/// Identifies the batches of a log. While it stays equal, a read at an offset returns the same
+/// batch, unless the log start has passed that. It is not durable.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct LogVersion {
+    lane: u64,
+    created_sequence: u64,
+    truncations: u32,
+    compactions: u32,
+}
+
 /// The result of a read, or how to continue it.
 pub enum ReadPlan {
     /// All batches were in memory.
@@ -211,6 +221,24 @@ impl Lane {
         let share = (self.cache.bytes_max() / readers) as u64;
         // The cache promises only a quarter of its size to what is read once.
         (share < 2 * self.state.borrow().config.read_stride_bytes).then_some(share / 4)
+    }
+
+    /// The version of a partition's log. `None` if the lane does not have the partition.
+    pub fn log_version(&self, key: PartitionKey) -> Option<LogVersion> {
+        let state = self.state.borrow();
+        state.partition(key).map(|partition| LogVersion {
+            lane: self.id(),
+            created_sequence: partition.created_sequence,
+            truncations: partition.truncations,
+            compactions: partition.compactions,
+        })
+    }
+
+    /// Whether a read at `from` needs no disk.
+    pub fn is_in_memory(&self, key: PartitionKey, from: Offset) -> bool {
+        let state = self.state.borrow();
+        let partition = state.partition(key);
+        partition.is_some_and(|partition| partition.mem.reaches(from))
     }
 
     /// The bytes of the batches from `from` up to `upto`, which must both be between batches.

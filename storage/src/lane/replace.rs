@@ -172,6 +172,7 @@ impl State {
                 .map(|last| last.end);
             if let Some(end) = old_end.filter(|_| replacement.drops_batches) {
                 released.batches = partition.mem.take_below(end);
+                partition.compactions = partition.compactions.wrapping_add(1);
             }
             let is_left = new.end > new.start;
             let old = if is_left {
