@@ -2,6 +2,7 @@
 
 use streambus_proto::records::{Header, Record};
 
+use super::index::{Column, Probe};
 use super::text::{FilterError, FilterText, HEADER, HEADER_VALUES, KEY_PREFIXES, KEYS, entries};
 
 /// Sorted byte strings without repeats.
@@ -18,6 +19,8 @@ pub struct Filter {
     prefixes: Entries,
     /// The name of the header, and its values.
     header: Option<(Box<[u8]>, Entries)>,
+    /// Each record that matches is found by one of these.
+    probes: Vec<Probe>,
 }
 
 impl Filter {
@@ -43,13 +46,24 @@ impl Filter {
             return Err(FilterError::HalfOfHeader);
         }
         let header = names.pop().map(|name| (name, values));
-        if keys.is_empty() && prefixes.is_empty() && header.is_none() {
-            return Err(FilterError::Missing);
+        let mut probes = Vec::new();
+        if !keys.is_empty() {
+            probes.push(Probe::new(Column::Key, keys.iter().map(AsRef::as_ref)));
+        }
+        if let Some(shortest) = prefixes.iter().map(|prefix| prefix.len()).min() {
+            let starts = prefixes.iter().map(|prefix| &prefix[..shortest]);
+            probes.push(Probe::new(Column::KeyStart(shortest), starts));
+        }
+        if probes.is_empty() {
+            let (name, values) = header.as_ref().ok_or(FilterError::Missing)?;
+            let column = Column::Header(name.clone().into());
+            probes.push(Probe::new(column, values.iter().map(AsRef::as_ref)));
         }
         Ok(Filter {
             keys,
             prefixes,
             header,
+            probes,
         })
     }
 
@@ -92,6 +106,10 @@ impl Filter {
     /// Whether no other keys than the listed ones can match.
     pub fn has_only_keys(&self) -> bool {
         !self.keys.is_empty() && self.prefixes.is_empty()
+    }
+
+    pub(super) fn probes(&self) -> &[Probe] {
+        &self.probes
     }
 }
 
