@@ -114,6 +114,7 @@ impl Broker {
         let producer_ids = Rc::<ProducerIds>::default();
         let share_sessions = ShareSessions::new(Rc::clone(&shard));
         Rc::new(Broker {
+            responses: ResponseMemory::new(limits, &shard.fetcher),
             groups: GroupCoordinator::start(&shard),
             transactions: TransactionCoordinator::start(&shard, Rc::clone(&producer_ids)),
             shard,
@@ -132,7 +133,6 @@ impl Broker {
             parked: Cell::new(0),
             watched: Rc::default(),
             in_flight: InFlight::new(limits.in_flight_bytes_per_core_max),
-            responses: ResponseMemory::new(limits.fetch_bytes_per_core_max),
             draining: Cell::new(false),
             drained: streambus_shards::sync::Notify::new(),
             open: Cell::new(0),

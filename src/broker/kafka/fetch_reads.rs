@@ -25,6 +25,8 @@ pub(crate) struct FetchReads {
     pub(crate) outcomes: Vec<ReadOutcome>,
     /// What the fetch waits for.
     pub(crate) waits: Vec<AwaitItem>,
+    /// Whether one of `items` reads a view.
+    pub(crate) has_views: bool,
     /// The topic that was resolved last.
     pub(crate) topic: Option<ReadableTopic>,
 }

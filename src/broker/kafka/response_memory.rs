@@ -3,10 +3,14 @@
 //! Responses shrink as they approach `limits.fetch_bytes_per_core_max`, but each has one batch at
 //! least. Many slow readers can so exceed the limit. At twice the limit the memory is exhausted:
 //! a fetch then gets only small batches, and waits if its next batch is larger.
+//!
+//! The batches that are decoded for views take their memory from the room above the limit.
 
 use std::cell::Cell;
 use std::rc::Rc;
 
+use streambus_broker_shard::asks::Fetcher;
+use streambus_settings::limits::LimitsConfig;
 use streambus_settings::memory::RESPONSE_FACTOR;
 use streambus_shards::sync::{Line, Notify};
 
@@ -17,16 +21,22 @@ const ROOM_SHARES: usize = 4;
 pub(crate) struct ResponseMemory {
     pub(crate) bytes: Cell<usize>,
     bytes_max: usize,
+    /// What the decoded batches of views take.
+    view_bytes: Rc<Cell<usize>>,
     /// The fetches that wait for room. Only the first one is woken.
     waiting: Rc<Line>,
     freed: Notify,
 }
 
 impl ResponseMemory {
-    pub(crate) fn new(bytes_max: usize) -> ResponseMemory {
+    /// Also gives the fetcher its share for views.
+    pub(crate) fn new(limits: &LimitsConfig, fetcher: &Fetcher) -> ResponseMemory {
+        let bytes_max = limits.fetch_bytes_per_core_max;
+        let decompressed_bytes_max = limits.decompressed_bytes_max;
         ResponseMemory {
             bytes: Cell::new(0),
             bytes_max,
+            view_bytes: fetcher.limit_views(view_bytes_max(bytes_max), decompressed_bytes_max),
             waiting: Rc::default(),
             freed: Notify::new(),
         }
@@ -40,7 +50,9 @@ impl ResponseMemory {
 
     /// Whether no response may take a large batch now.
     pub(crate) fn is_exhausted(&self) -> bool {
-        self.bytes.get() >= self.bytes_max * RESPONSE_FACTOR
+        // One batch may exceed the limit of views. It must not stop all other fetches.
+        let view_bytes = self.view_bytes.get().min(view_bytes_max(self.bytes_max));
+        self.bytes.get() + view_bytes >= self.bytes_max * RESPONSE_FACTOR
     }
 
     /// Call this after `bytes` has fallen.
@@ -58,4 +70,9 @@ impl ResponseMemory {
             self.freed.notified().await;
         }
     }
+}
+
+/// The memory for the decoded batches of views. Responses keep their limit and a quarter more.
+fn view_bytes_max(response_bytes_max: usize) -> usize {
+    response_bytes_max / 4 * 3
 }

@@ -16,6 +16,7 @@
 //! | how a transaction ends in a log | `asks/write_markers` | `MarkerWriter` |
 //! | how anyone reads records | `reader` | `PartitionReader` |
 //! | what a fetch may see | `asks/read` | `Fetcher` |
+//! | how a view is filtered | `views` | `ViewReads` |
 //! | which partitions are here, and who leads them | `hosted`, `roles`, `lease` | `Partitions`, `Hosting`, `Observers`, `NodeLease` |
 //! | when the log of a removed replica is deleted | `hosted/former` | `FormerReplicas` |
 //! | which clock expires data and tokens | `clock` | `CoreClock` |
@@ -75,6 +76,7 @@ mod tiers;
 pub mod upkeep;
 mod validation;
 pub mod verify;
+mod views;
 mod waiters;
 
 #[cfg(any(test, feature = "testing"))]

@@ -8,14 +8,14 @@ use std::rc::Rc;
 use std::task::Poll;
 
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{LeaderEpoch, Offset};
 use streambus_proto::records::{self, AbortedTransaction, BatchView, TimestampType};
 use streambus_rules::partition::producers::Producers;
 use streambus_rules::tiers::ReaderId;
 use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{
-    Batches, ColdRead, KeyHit, Lane, PartitionKey, ProducerReplay, ReadPlan, StorageError,
-    TimestampHit,
+    Batches, ColdRead, KeyHit, Lane, LogVersion, PartitionKey, ProducerReplay, ReadPlan,
+    StorageError, TimestampHit,
 };
 
 use super::asks::ReadFrom;
@@ -52,9 +52,28 @@ pub(super) enum BatchRead {
 /// A read of batches that are not in memory.
 pub(super) struct SlowRead(ColdRead);
 
+/// Changes whenever a replica may return other batches at the same offsets, and with its role.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct ReplicaVersion {
+    leader_epoch: LeaderEpoch,
+    local: Option<LogVersion>,
+    /// The history in tiered storage, and the offset up to which it overrules the disk.
+    tiered: Option<(u64, Offset)>,
+}
+
 type ReadResult = Result<Batches, StorageError>;
 
 impl HostedPartition {
+    /// The version of this replica, whose key is `key`.
+    pub(super) fn version(&self, key: PartitionKey) -> ReplicaVersion {
+        let tier = self.tier.as_ref();
+        ReplicaVersion {
+            leader_epoch: self.partition.leader_epoch(),
+            local: self.lane().log_version(key),
+            tiered: tier.map(|tier| (tier.head().first_generation, tier.distrusted_end())),
+        }
+    }
+
     /// The reader of this partition, whose key is `key`.
     pub(super) fn reader(&self, key: PartitionKey) -> PartitionReader {
         PartitionReader {

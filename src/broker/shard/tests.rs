@@ -372,6 +372,7 @@ async fn many_partitions(shard: Rc<Shard>) {
     let topic = create(&shard, "many", &[0; PARTITIONS]);
     let item = |index| AwaitItem {
         download: None,
+        view: None,
         replica: ReadFrom::Leader,
         key: PartitionKey { topic, index },
         seen: Offset(0),

@@ -30,6 +30,8 @@ pub struct CoreMetrics {
     pub produce: ProduceMetrics,
     /// Fetch requests.
     pub fetch: FetchMetrics,
+    /// Reads of views.
+    pub views: ViewMetrics,
     /// Client connections.
     pub connections: ConnectionMetrics,
     /// Logins and denials.
@@ -101,6 +103,18 @@ pub struct FetchMetrics {
     pub total_ns: Arc<Histogram>,
     /// Bytes of batches sent.
     pub bytes: Counter,
+}
+
+/// The reads of views on one core.
+pub struct ViewMetrics {
+    /// Bytes of stored batches that were scanned.
+    pub scanned_bytes: Counter,
+    /// Bytes of stored batches that were decoded.
+    pub decoded_bytes: Counter,
+    /// Memory for decoded batches.
+    pub cache_bytes: Gauge,
+    /// Reads that have stopped at a batch that cannot be decoded.
+    pub undecodable: Counter,
 }
 
 /// Why a connection was refused or closed.
@@ -431,6 +445,12 @@ impl CoreMetrics {
                 respond_ns: fetch("respond"),
                 total_ns: fetch("total"),
                 bytes: counter(families::FETCH_BYTES),
+            },
+            views: ViewMetrics {
+                scanned_bytes: counter(families::VIEW_SCANNED_BYTES),
+                decoded_bytes: counter(families::VIEW_DECODED_BYTES),
+                cache_bytes: gauge(families::VIEW_CACHE_BYTES),
+                undecodable: counter(families::VIEW_UNDECODABLE),
             },
             connections: ConnectionMetrics {
                 open: registry.readable_gauge(families::CONNECTIONS_OPEN, &[("core", core)]),

@@ -62,6 +62,14 @@ families! {
         "Time a fetch request spends in a stage: parse, wait, read, respond, total.";
     FETCH_BYTES = "streambus_fetch_bytes_total", Kind::Counter,
         "Bytes of record batches sent to consumers.";
+    VIEW_SCANNED_BYTES = "streambus_view_scanned_bytes_total", Kind::Counter,
+        "Bytes of stored batches that fetches of views have scanned.";
+    VIEW_DECODED_BYTES = "streambus_view_decoded_bytes_total", Kind::Counter,
+        "Bytes of stored batches that were decoded for views, because their cache lacked them.";
+    VIEW_CACHE_BYTES = "streambus_view_cache_bytes", Kind::Gauge,
+        "Memory for the batches that are decoded for views.";
+    VIEW_UNDECODABLE = "streambus_view_undecodable_total", Kind::Counter,
+        "Reads of views that have stopped at a batch whose records cannot be decoded.";
     TOPIC_BYTES_IN = "streambus_topic_bytes_in_total", Kind::Counter,
         "Bytes of record batches appended, by topic; topics beyond metrics.topics_max are (other) together.";
     TOPIC_RECORDS_IN = "streambus_topic_records_in_total", Kind::Counter,

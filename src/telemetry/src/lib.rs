@@ -39,7 +39,7 @@ pub use clock::now_ms;
 pub use components::{Component, ComponentStatus, components, own_problems};
 pub use core_metrics::{
     BreakerMetrics, ClusterMetrics, ConnectionMetrics, CoreMetrics, FetchMetrics, MeshMetrics,
-    ProduceMetrics, RefusalReason, StorageMetrics, WalMetrics, WrittenMetrics,
+    ProduceMetrics, RefusalReason, StorageMetrics, ViewMetrics, WalMetrics, WrittenMetrics,
 };
 pub use doorbell::Doorbell;
 pub use error::{LogError, os_reason};

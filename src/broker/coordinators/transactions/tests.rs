@@ -190,6 +190,7 @@ impl Rig {
             whole_first: true,
             isolation,
             current_leader_epoch: -1,
+            view: None,
         };
         let shard = &self.shard;
         let mut found = Vec::new();
@@ -445,6 +446,7 @@ fn a_marker_wakes_a_reader_of_committed_records() {
         let mut rig = Rig::new(Rc::clone(&shard)).await;
         let item = AwaitItem {
             download: None,
+            view: None,
             replica: ReadFrom::Leader,
             key,
             seen: Offset(0),

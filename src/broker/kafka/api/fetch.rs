@@ -3,6 +3,7 @@
 mod named;
 mod room;
 mod scope;
+mod views;
 mod wait;
 
 use std::cell::Cell;
@@ -100,6 +101,7 @@ impl FetchOptions {
             download: seen
                 .is_downloading()
                 .then_some((Offset(wanted.fetch_offset), self.reader)),
+            view: None,
         }
     }
 }
@@ -192,7 +194,8 @@ pub async fn fetch(
     let waited = clock.waited;
     let bytes: usize = reads.outcomes.iter().map(ReadOutcome::bytes).sum();
     figures.bytes.increment(bytes as u64);
-    call.payments().pay_fetch(bytes);
+    call.payments()
+        .pay_fetch(bytes + views::hidden_bytes(&reads.outcomes));
     if let Some(trace) = &mut reply_to.trace {
         trace.excuse(waited);
         if let Some(span) = trace.kept(found) {
@@ -262,12 +265,14 @@ async fn count_by_topic(call: &Call, wanted: &[ReadPosition], reads: &FetchReads
     for ((wanted, key), outcome) in wanted.iter().zip(&reads.keys).zip(&reads.outcomes) {
         // Not always the number of records: the first batch may begin before the requested offset,
         // and compaction leaves gaps.
-        let records = outcome.next_offset.saturating_sub(wanted.fetch_offset);
+        let offsets = outcome.next_offset.saturating_sub(wanted.fetch_offset);
+        let offsets = offsets.max(0).unsigned_abs();
+        let records = outcome.view.map_or(offsets, |it| it.record_count as u64);
         if let Ok(key) = key
             && !outcome.records.is_empty()
-            && records > 0
+            && offsets > 0
         {
-            figures.sent(key.topic, outcome.bytes() as u64, records.unsigned_abs());
+            figures.sent(key.topic, outcome.bytes() as u64, records);
             steps.next().await;
         }
     }
@@ -288,9 +293,15 @@ async fn read_enough(
         // Later requests of this connection hold room that other connections may wait for.
         let (crowded, crowded_wait_max) = call.in_flight().crowded();
         let rights_changed = call.rights_changed();
-        scope.refresh(fetches.sessions(), fetches.metadata_index());
+        let index = fetches.metadata_index();
+        scope.refresh(fetches.sessions(), index);
         let limit = read_once(call, &scope.plan.wanted, options, reads).await;
         figures.read_ns.record(nanos(clock.lap()));
+        if reads.has_views && views::are_outdated(call, &scope.plan.wanted, reads, index) {
+            let scanned_bytes = views::hidden_bytes(&reads.outcomes);
+            call.payments().pay_fetch(scanned_bytes);
+            continue;
+        }
         if limit.is_exhausted && room::is_lacking(&reads.outcomes) {
             let room = room::wait(
                 call.responses(),
@@ -307,7 +318,7 @@ async fn read_enough(
             }
             return;
         }
-        let (max_wait, missing) = plan_wait(call, scope, options, &reads.outcomes, limit.bytes_max);
+        let (max_wait, missing) = plan_wait(call, scope, options, reads, limit.bytes_max);
         let left = (began + max_wait.min(crowded_wait_max)).since(clock.last);
         let Some(missing) = missing.filter(|_| !left.is_zero()) else {
             if scope.is_narrow() && reads.outcomes.iter().all(|it| it.records.is_empty()) {
@@ -324,6 +335,10 @@ async fn read_enough(
                 reads.waits.push(wait);
             }
         }
+        let has_views = reads.has_views;
+        if has_views {
+            views::filter_waits(reads);
+        }
         // A waiting fetch holds no records.
         reads.clear_reads();
         let _parked = Tally::new(fetches.parked(), wanted.len());
@@ -333,11 +348,13 @@ async fn read_enough(
             let mut woken = pin!(scope.woken());
             let mut crowded = pin!(crowded);
             let mut rights_changed = pin!(rights_changed);
+            let mut views_changed = pin!(views::changed(call, has_views, index));
             let any = poll_fn(|cx| {
                 let is_over = woken.as_mut().poll(cx).is_ready()
                     || more.as_mut().poll(cx).is_ready()
                     || crowded.as_mut().poll(cx).is_ready()
-                    || rights_changed.as_mut().poll(cx).is_ready();
+                    || rights_changed.as_mut().poll(cx).is_ready()
+                    || views_changed.as_mut().poll(cx).is_ready();
                 if is_over {
                     Poll::Ready(())
                 } else {
@@ -368,9 +385,10 @@ fn plan_wait(
     call: &Call,
     scope: &FetchScope,
     options: &FetchOptions,
-    outcomes: &[ReadOutcome],
+    reads: &FetchReads,
     bytes_max: usize,
 ) -> (Duration, Option<usize>) {
+    let outcomes = &reads.outcomes;
     let fetches = call.fetches();
     let wanted = &scope.plan.wanted;
     // After a failed download, a client would ask again at once.
@@ -378,6 +396,9 @@ fn plan_wait(
         .iter()
         .any(|it| ends_the_wait(it) && it.end != ReadEnd::Download);
     let mut max_wait = options.max_wait;
+    if reads.has_views {
+        max_wait = max_wait.min(views::WAIT_MAX);
+    }
     let mut bytes_min = options.bytes_min;
     if needs_download(outcomes) {
         // An empty response would look like the end of the log, so a fetch waits for a download
@@ -467,8 +488,9 @@ pub(super) fn response_bytes_max(responses: &ResponseMemory, quota_bytes_max: us
 }
 
 fn partition_read(wanted: &ReadPosition, outcome: &ReadOutcome) -> PartitionRead {
+    let marker_bytes = outcome.view.map_or(0, |view| view.marker_bytes);
     PartitionRead {
-        bytes: outcome.bytes(),
+        bytes: outcome.bytes().saturating_sub(marker_bytes),
         bytes_max: usize::try_from(wanted.bytes_max).unwrap_or(0),
         end: outcome.end,
     }
@@ -503,11 +525,16 @@ async fn resolve_reads(
     reads: &mut FetchReads,
 ) -> usize {
     let FetchReads {
-        keys, items, topic, ..
+        keys,
+        items,
+        topic,
+        has_views,
+        ..
     } = reads;
     keys.clear();
     keys.reserve(wanted.len());
     items.clear();
+    *has_views = false;
     let mut batch_bytes_max = 0;
     let mut steps = Steps::default();
     let is_denied = options.is_follower
@@ -524,6 +551,7 @@ async fn resolve_reads(
         let key = topic.and_then(|topic| topic.partition(wanted.index));
         if let (Ok(topic), Ok(key)) = (topic, key) {
             batch_bytes_max = batch_bytes_max.max(topic.batch_bytes_max);
+            *has_views |= topic.filter.is_some();
             items.push(ReadItem {
                 key,
                 from: wanted.fetch_offset,
@@ -533,6 +561,7 @@ async fn resolve_reads(
                 replica: options.replica(call.fetches(), key),
                 reader: options.reader,
                 current_leader_epoch: wanted.current_leader_epoch,
+                view: topic.filter.as_ref().map(|it| views::read_of(call, it)),
             });
         }
         keys.push(key);

@@ -109,6 +109,12 @@ impl<'c> Fetches<'c> {
         self.broker.shard.image(|image| image.index())
     }
 
+    /// Waits until the metadata have another index.
+    pub(crate) async fn metadata_changed(self, index: MetadataIndex) {
+        let has_changed = || (self.metadata_index() != index).then_some(());
+        self.broker.shard.lifecycle.watch_cluster(has_changed).await;
+    }
+
     /// The fetch sessions. They hold names, which a fetch resolves.
     pub(crate) fn sessions(self) -> &'c RefCell<FetchSessions> {
         &self.broker.sessions

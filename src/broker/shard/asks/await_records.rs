@@ -11,7 +11,7 @@ use streambus_shards::{Traffic, spawn};
 use streambus_storage::PartitionKey;
 
 use super::owners::{AboutPartition, CoreItems, let_others_run};
-use super::{Ask, Fetcher, ReadFrom};
+use super::{Ask, Fetcher, ReadFrom, ViewRead};
 use crate::Messenger;
 use crate::waiters::{ChangedWatches, End, FetchEntry, FetchWait};
 use crate::{LongWork, Shard};
@@ -59,6 +59,7 @@ impl Fetcher {
         let mut entries = Vec::with_capacity(items.len());
         let mut work = LongWork::default();
         let mut downloads = Vec::new();
+        let mut view_entries = Vec::new();
         for (index, item) in items.iter().enumerate() {
             let_others_run(&mut work, index).await;
             let Some(hosted) = self.partitions.readable(item.key, item.replica) else {
@@ -73,6 +74,10 @@ impl Fetcher {
                     // A finished download wakes the fetch, however many bytes it still misses.
                     fetch.count_bytes(usize::MAX);
                 }));
+                continue;
+            }
+            if let Some(view) = &item.view {
+                view_entries.push(self.await_matches(&hosted, item, view, &fetch));
                 continue;
             }
             let end_offset = hosted.end(end);
@@ -98,7 +103,7 @@ impl Fetcher {
 }
 
 /// A partition that a fetch waits on.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct AwaitItem {
     /// The partition.
     pub key: PartitionKey,
@@ -112,6 +117,8 @@ pub struct AwaitItem {
     pub replica: ReadFrom,
     /// If set, the fetch waits for this offset to arrive from tiered storage, not for new records.
     pub download: Option<(Offset, ReaderId)>,
+    /// If set, only the records that this view shows count.
+    pub view: Option<ViewRead>,
 }
 
 impl AboutPartition for AwaitItem {

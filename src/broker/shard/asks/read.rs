@@ -22,6 +22,7 @@ use crate::lease::NodeLease;
 use crate::parts::BaseParts;
 use crate::reader::{BatchRead, PartitionReader, TierRead};
 use crate::tiers::TierAsk;
+use crate::views::{ViewCounts, ViewRead, ViewReads};
 use crate::waiters::End;
 use crate::{LongWork, Shard};
 
@@ -51,7 +52,7 @@ impl Ask for Read {
 }
 
 /// A partition to read.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct ReadItem {
     /// The partition.
     pub key: PartitionKey,
@@ -70,6 +71,8 @@ pub struct ReadItem {
     pub replica: ReadFrom,
     /// Whose share of the downloads from tiered storage this read uses.
     pub reader: ReaderId,
+    /// Set if the client reads a view of the partition.
+    pub view: Option<ViewRead>,
 }
 
 /// Which replica of a partition serves a consumer. A consumer that names its rack may fetch from a
@@ -96,6 +99,8 @@ pub enum ReadEnd {
     AnswerLimit,
     /// The next batch is in tiered storage. Its download has begun, unless there is an error.
     Download,
+    /// A view has scanned as far as one fetch can. Waiting would bring nothing more.
+    ScanLimit,
 }
 
 /// The result of a [`ReadItem`].
@@ -109,7 +114,7 @@ pub struct ReadOutcome {
     pub last_stable_offset: i64,
     /// The log start, -1 if unknown.
     pub log_start: i64,
-    /// Whole batches, in order, as stored.
+    /// Whole batches, in order: as stored, or as a view shows them.
     pub records: Vec<Buf>,
     /// Why the read ended.
     pub end: ReadEnd,
@@ -119,6 +124,8 @@ pub struct ReadOutcome {
     pub aborted: Vec<AbortedTransaction>,
     /// Kafka's preferred read replica: the follower that the client should fetch from instead.
     pub closer: Option<Replica>,
+    /// Set if a view was scanned.
+    pub view: Option<ViewCounts>,
 }
 
 impl ReadOutcome {
@@ -134,6 +141,7 @@ impl ReadOutcome {
             next_offset: -1,
             aborted: Vec::new(),
             closer: None,
+            view: None,
         }
     }
 
@@ -164,16 +172,18 @@ impl AboutPartition for ReadItem {
 }
 
 /// The records of one partition that a client may see.
-struct VisibleRecords {
-    reader: PartitionReader,
+pub(crate) struct VisibleRecords {
+    pub(crate) reader: PartitionReader,
     /// The high watermark, or the last stable offset for `read_committed`.
-    until: Offset,
+    pub(crate) until: Offset,
 }
 
 /// Decides what a fetch may see of this core's partitions, and reads it.
+#[derive(Clone)]
 pub struct Fetcher {
-    pub(super) partitions: Rc<Partitions>,
+    pub(crate) partitions: Rc<Partitions>,
     lease: Rc<NodeLease>,
+    pub(crate) views: Rc<ViewReads>,
 }
 
 impl Fetcher {
@@ -181,6 +191,7 @@ impl Fetcher {
         Fetcher {
             partitions: Rc::clone(&base.partitions),
             lease: Rc::clone(&base.lease),
+            views: Rc::new(ViewReads::new(&base.metrics)),
         }
     }
 
@@ -191,6 +202,7 @@ impl Fetcher {
         let mut work = LongWork::default();
         let mut found_any = false;
         let mut response_is_full = false;
+        let mut scanned_bytes = 0;
         for (index, item) in items.iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if index % READS_PER_STEP == READS_PER_STEP - 1 {
@@ -198,19 +210,25 @@ impl Fetcher {
             }
             // Only the very first batch of a response may exceed its limit (KIP-74).
             let partition_bytes_max = item.bytes_max;
+            let view = item.view.as_ref();
             let item = ReadItem {
                 bytes_max: partition_bytes_max.min(bytes_left),
                 whole_first: item.whole_first && !found_any,
+                view: None,
                 ..*item
             };
-            let (mut outcome, visible) = self.plan_read(&item);
-            let Some(visible) = visible else {
-                outcomes.push(outcome);
-                continue;
+            let mut outcome = if let Some(view) = view {
+                // Boxed, so that the future of every fetch does not grow by it.
+                Box::pin(self.read_view(&item, view, &mut scanned_bytes)).await
+            } else {
+                let (outcome, visible) = self.plan_read(&item);
+                let Some(visible) = visible else {
+                    outcomes.push(outcome);
+                    continue;
+                };
+                self.read_visible(&item, outcome, visible, response_is_full)
+                    .await
             };
-            outcome = self
-                .read_visible(&item, outcome, visible, response_is_full)
-                .await;
             if outcome.end == ReadEnd::PartitionLimit && bytes_left < partition_bytes_max {
                 outcome.end = ReadEnd::AnswerLimit;
             }
@@ -236,7 +254,7 @@ impl Fetcher {
 
     /// Checks a fetch against the partition's state, without reading. Returns the outcome so far,
     /// with the offsets or the error, and the records that the client may see, if there are any.
-    fn plan_read(&self, item: &ReadItem) -> (ReadOutcome, Option<VisibleRecords>) {
+    pub(crate) fn plan_read(&self, item: &ReadItem) -> (ReadOutcome, Option<VisibleRecords>) {
         let hosted = self.partitions.readable(item.key, item.replica);
         let hosted = match check_leader_epoch(hosted, item.current_leader_epoch) {
             Ok(hosted) => hosted,
@@ -298,7 +316,7 @@ impl Fetcher {
     ///
     /// With `response_is_full`, only batches in memory are returned. The few bytes that still fit
     /// are not worth a read from the disk.
-    async fn read_visible(
+    pub(crate) async fn read_visible(
         &self,
         item: &ReadItem,
         mut outcome: ReadOutcome,

@@ -98,6 +98,7 @@ async fn aborted(shard: &Rc<Shard>, key: PartitionKey) -> Vec<(i64, i64)> {
             whole_first: true,
             isolation: Isolation::ReadCommitted,
             current_leader_epoch: -1,
+            view: None,
         };
         let mut read = Vec::new();
         asks::read(&shard.fetcher, &shard.messenger, &[item], 20_000, &mut read).await;

@@ -67,7 +67,7 @@ use cache::DownloadCache;
 use garbage::Garbage;
 pub(crate) use keeper::TierKeeper;
 pub(super) use log::TieredLog;
-pub(super) use reading::{SHARE_GROUPS, TierAsk, TieredBatches};
+pub(super) use reading::{SHARE_GROUPS, TierAsk, TieredBatches, VIEW_TAILS};
 pub use replica::TierStatus;
 
 /// What the tiered replicas of a core share. Unlike the [`TierKeeper`], this type does not refer to

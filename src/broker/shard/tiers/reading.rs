@@ -29,6 +29,7 @@ const AHEAD_MAX: usize = 64;
 pub(super) const UPKEEP: ReaderId = ReaderId(1);
 const SEARCHES: ReaderId = ReaderId(2);
 pub(crate) const SHARE_GROUPS: ReaderId = ReaderId(3);
+pub(crate) const VIEW_TAILS: ReaderId = ReaderId(4);
 
 /// Who reads, and how much.
 #[derive(Clone, Copy)]

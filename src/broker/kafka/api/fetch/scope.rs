@@ -183,5 +183,6 @@ fn next_record(key: PartitionKey, replica: ReadFrom, seen: &ReadOutcome) -> Awai
         bytes_max: 1,
         replica,
         download: None,
+        view: None,
     }
 }

@@ -9,7 +9,7 @@ use streambus_broker_shard::asks::ReadEnd;
 /// The result of reading one partition.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct PartitionRead {
-    /// Bytes of whole batches.
+    /// Bytes of whole batches, without the markers of a view.
     pub(super) bytes: usize,
     /// The partition's limit.
     pub(super) bytes_max: usize,
@@ -22,7 +22,7 @@ impl PartitionRead {
     /// the limit.
     fn counted(&self) -> usize {
         match self.end {
-            ReadEnd::NoMore | ReadEnd::Download => self.bytes,
+            ReadEnd::NoMore | ReadEnd::Download | ReadEnd::ScanLimit => self.bytes,
             ReadEnd::PartitionLimit | ReadEnd::AnswerLimit => self.bytes.max(self.bytes_max),
         }
     }
@@ -53,8 +53,9 @@ pub(super) fn check_readiness(
     bytes_max: usize,
     found: impl Iterator<Item = PartitionRead> + Clone,
 ) -> Readiness {
-    if found.clone().any(|one| one.end == ReadEnd::AnswerLimit) {
-        // The response is full; waiting cannot make it larger.
+    let limits = [ReadEnd::AnswerLimit, ReadEnd::ScanLimit];
+    if found.clone().any(|one| limits.contains(&one.end)) {
+        // The response is full, or a view may scan no more; waiting cannot make it larger.
         return Readiness::Answer;
     }
     let counted: usize = found.clone().map(|one| one.counted()).sum();
@@ -72,7 +73,7 @@ pub(super) fn check_readiness(
 
 #[cfg(test)]
 mod tests {
-    use super::ReadEnd::{AnswerLimit, NoMore, PartitionLimit};
+    use super::ReadEnd::{AnswerLimit, NoMore, PartitionLimit, ScanLimit};
     use super::Readiness::{Answer, Wait};
     use super::*;
 
@@ -138,6 +139,8 @@ mod tests {
                 &[(90, 50, NoMore), (0, 50, NoMore)],
                 Wait { missing: 5 },
             ),
+            // A view has scanned all that it may, without a match.
+            (1, 100, &[(0, 50, ScanLimit), (0, 50, NoMore)], Answer),
             // No limits to speak of.
             (10, 0, &[(0, 50, NoMore)], Wait { missing: 1 }),
             (10, 100, &[(0, 0, NoMore)], Wait { missing: 1 }),
