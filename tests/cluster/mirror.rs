@@ -11,6 +11,7 @@ mod schemas;
 mod share_groups;
 mod stops;
 mod switches;
+mod views;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;

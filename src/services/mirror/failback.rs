@@ -209,9 +209,10 @@ pub(crate) fn topics_left_out(
         .map(|one| one.name.as_str())
         .chain(returning.iter().map(|one| &*one.own.name))
         .collect();
-    let left_out = view.topics.iter().filter(|topic| {
-        selection.has_topic(&topic.name) && !covered.contains(topic.stored_name())
-    });
+    let left_out = view
+        .topics
+        .iter()
+        .filter(|topic| selection.has_topic(&topic.name) && !covered.contains(topic.stored_name()));
     Ok(left_out.map(|topic| topic.name.to_string()).collect())
 }
 

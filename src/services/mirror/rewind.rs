@@ -245,7 +245,12 @@ impl<'a> Rewind<'a> {
     }
 
     /// Commits a group's offsets from the cut, capped at the log ends after the rewind.
-    fn commit_cut_offsets(&self, client: &mut Client, group: &GroupCut, copies: &ViewBases) -> Result<()> {
+    fn commit_cut_offsets(
+        &self,
+        client: &mut Client,
+        group: &GroupCut,
+        copies: &ViewBases,
+    ) -> Result<()> {
         let tenant = group.tenant.as_deref();
         let clamped = group.positions().into_iter().filter_map(|(it, mut one)| {
             let end: Offset = *self.ends.get(&copies.log_of(tenant, &it))?;

@@ -85,7 +85,10 @@ impl CopiedView {
     /// Whether a local topic of its name is this copy.
     pub(crate) fn is(&self, topic: &Topic) -> bool {
         topic.view_of.as_deref() == Some(&*self.base)
-            && self.id.as_ref().is_none_or(|id| *id == topic.id.to_string())
+            && self
+                .id
+                .as_ref()
+                .is_none_or(|id| *id == topic.id.to_string())
     }
 }
 

@@ -3,7 +3,9 @@
 
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, CommittedOffset, GroupPosition, ListedGroup, Offsets, ShareTopics};
+use streambus_client::blocking::{
+    Client, CommittedOffset, GroupPosition, ListedGroup, Offsets, ShareTopics,
+};
 use streambus_client::error::ClientError;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;

@@ -259,7 +259,9 @@ impl LinkFollower {
         let is_shared = |topic: &MirroredTopic| {
             is_schemas_topic(&topic.name)
                 && snapshot.view.topics.iter().any(|it| {
-                    !it.is_view() && may_use_schemas(&it.name, &topic.name) && !leaving.contains(&*it.name)
+                    !it.is_view()
+                        && may_use_schemas(&it.name, &topic.name)
+                        && !leaving.contains(&*it.name)
                 })
         };
         let (staying_writable, to_freeze): (Vec<_>, Vec<_>) =

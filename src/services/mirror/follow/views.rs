@@ -191,8 +191,8 @@ impl LinkFollower {
             let id = view.id.to_string();
             let counterpart = comparison.source.counterpart(view);
             let definition = comparison.source.definitions.get(&*view.name);
-            let is_equal = definition.is_some()
-                && definition == comparison.local.definitions.get(&*view.name);
+            let is_equal =
+                definition.is_some() && definition == comparison.local.definitions.get(&*view.name);
             let originals = self.views.originals[&base.id].as_ref();
             if is_equal || originals.is_some_and(|all| counterpart.is_some() || all.contains(&id)) {
                 let copy = CopiedView {
