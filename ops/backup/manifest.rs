@@ -369,7 +369,8 @@ impl Manifest {
             }
         }
         // Without them, a restore would create a stored topic, or become the owner itself.
-        let is_whole = |view: &&SavedView| [OF, OWNER].iter().all(|it| view.settings.contains_key(*it));
+        let is_whole =
+            |view: &&SavedView| [OF, OWNER].iter().all(|it| view.settings.contains_key(*it));
         if let Some(view) = contents.views.iter().find(|view| !is_whole(view)) {
             return Err(format!("view {:?} lacks its base or its owner", view.name));
         }
@@ -394,7 +395,12 @@ fn decode_head(bytes: &[u8]) -> Result<(Summary, &str, &str, &[u8]), String> {
     let (header, rest) = split_line(bytes)?;
     let words = str::from_utf8(header).unwrap_or_default().splitn(5, ' ');
     match words.collect::<Vec<_>>()[..] {
-        [MAGIC, version @ ("1" | "2" | "3" | "4"), of_summary, of_contents] => {
+        [
+            MAGIC,
+            version @ ("1" | "2" | "3" | "4"),
+            of_summary,
+            of_contents,
+        ] => {
             let (summary, rest) = decode_line(rest, of_summary)?;
             Ok((summary, version, of_contents, rest))
         }

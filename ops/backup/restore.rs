@@ -300,7 +300,8 @@ impl<'r> Restore<'r> {
         let target = |name: &String| {
             if let Some(view) = views.iter().find(|view| view.name == *name) {
                 // A second run can still bring a view whose base is incomplete.
-                let is_lost = |base: &Target<'_>| view.state == TopicState::Refused && base.is_filled();
+                let is_lost =
+                    |base: &Target<'_>| view.state == TopicState::Refused && base.is_filled();
                 return view.base_among(targets).filter(|base| !is_lost(base));
             }
             targets
@@ -356,8 +357,7 @@ impl<'r> Restore<'r> {
     ) -> Result<(), BackupError> {
         let mut restore = |client: &mut Client, tenant: Option<&str>, groups: &[SavedGroup]| {
             groups.iter().try_for_each(|group| {
-                let moved =
-                    Self::restore_group(client, tenant, group, restored, &mut tally.notes);
+                let moved = Self::restore_group(client, tenant, group, restored, &mut tally.notes);
                 let set = if self.has_group_settings() {
                     add_group_settings(client, tenant, group, &mut tally.notes)
                 } else {

@@ -9,6 +9,7 @@ mod encryption;
 mod origins;
 mod prune;
 mod retention;
+mod views;
 mod wholeness;
 
 use std::path::PathBuf;

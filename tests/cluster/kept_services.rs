@@ -74,6 +74,51 @@ fn two_nodes_of_each_old_release_migrate_through_kills_and_the_third_follows() {
     }
 }
 
+#[test]
+#[ignore = "slow"]
+fn views_reach_a_cluster_of_release_0_5_only_after_finalize() {
+    let _turn = take_turn(TURN);
+    let bed = unpack("0.5.0", TIERS);
+    bed.start_all();
+    let source = bed.site().start(4, "node.cores=1");
+    let place = bed.site().path("with-views").display().to_string();
+    for line in [
+        "topic create feed -p 1",
+        "topic create part -s view.of=feed -s view.keys=a",
+        &format!("backup create --to {place}"),
+        "topic create live -p 1",
+        "topic create live-part -s view.of=live -s view.keys=a",
+    ] {
+        good(source.core, &Vec::from_iter(line.split(' ')), b"");
+    }
+    let admin = bed.admin();
+    let restore = format!("backup restore --from {place}");
+    let refused = admin.run(&restore).errors;
+    assert!(
+        refused.contains("needs version 6 for the views"),
+        "{refused}"
+    );
+    let address = source.core;
+    admin.good(&format!(
+        "mirror create west --source {address} --topics live.* --no-schemas"
+    ));
+    eventually("the link names the view", || {
+        let link = admin.run("mirror describe west").out;
+        link.contains("view live-part is left out: it needs cluster version 6")
+    });
+    admin.good("cluster upgrade finalize");
+    admin.good(&restore);
+    eventually("both views exist", || {
+        let is_view = |name| {
+            admin
+                .run(&format!("topic describe {name}"))
+                .out
+                .contains("a view of")
+        };
+        is_view("part") && is_view("live-part")
+    });
+}
+
 fn go_on_with_tiers(release: &str) {
     let source = format!("{DISKS} tiering.url=file://@plain-tiers");
     let rows = [release, "since-0.4.0", "since-0.3.0", "0.4.0-finalized"];

@@ -49,7 +49,10 @@ pub(super) struct NewName<'a> {
 }
 
 /// What this run creates. Internal topics have a protection of their own.
-pub(super) fn created<'t>(targets: &'t [Target<'_>], views: &'t [ViewTarget<'_>]) -> Vec<NewName<'t>> {
+pub(super) fn created<'t>(
+    targets: &'t [Target<'_>],
+    views: &'t [ViewTarget<'_>],
+) -> Vec<NewName<'t>> {
     let is_new =
         |it: &&Target<'_>| it.creation.is_some() && InternalTopic::named(&it.name).is_none();
     let topics = targets.iter().filter(is_new).map(|it| NewName {

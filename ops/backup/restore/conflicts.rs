@@ -95,7 +95,10 @@ fn name_opened_topics(
     notes: &mut Notes<'_>,
 ) -> Result<(), ClientError> {
     let mut restored: BTreeSet<&str> = targets.iter().map(|target| &*target.name).inserted();
-    let views = contents.views.iter().filter(|it| restored.contains(&*it.base));
+    let views = contents
+        .views
+        .iter()
+        .filter(|it| restored.contains(&*it.base));
     let views: Vec<&str> = views.map(|it| &*it.name).collect();
     restored.extend(views);
     let mut own: Vec<String> = client

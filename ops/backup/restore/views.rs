@@ -1,7 +1,8 @@
 //! Restores views, with their filters and their owners.
 //!
 //! A view grants access, so one that the cluster lacks may have been deleted on purpose. A whole
-//! restore brings the views of the topics that it fills. Any other view comes only by name.
+//! restore brings the views of the topics that it fills, and those that were backed up without
+//! their bases. Any other view comes only by name.
 
 use std::collections::BTreeMap;
 
@@ -104,7 +105,9 @@ impl PresentViews {
     /// The view's base, if that is the topic which the backup knew, or a copy of it.
     fn base(&self, view: &ViewTarget<'_>) -> Option<&Topic> {
         let base = self.topics.get(&view.base);
-        base.filter(|it| it.id.to_string() == view.saved.base_id || self.copied_base(view).is_some())
+        base.filter(|it| {
+            it.id.to_string() == view.saved.base_id || self.copied_base(view).is_some()
+        })
     }
 
     /// For a view whose base is not restored now. After the fork of a copy, other records have the
@@ -176,7 +179,7 @@ impl Restore<'_> {
         }
         let mut views = Vec::new();
         if !chosen.is_empty() {
-            views = self.fit_views(client, chosen, targets, &mut left_out, notes)?;
+            views = self.fit_views(client, contents, chosen, targets, &mut left_out, notes)?;
         }
         check_creations(client, &views, targets)?;
         notes.warn_of_all(&left_out, Warning::ViewsLeftOut);
@@ -187,6 +190,7 @@ impl Restore<'_> {
     fn fit_views<'a>(
         &self,
         client: &mut Client,
+        contents: &Contents,
         chosen: Vec<ViewTarget<'a>>,
         targets: &[Target<'_>],
         left_out: &mut Vec<String>,
@@ -195,13 +199,15 @@ impl Restore<'_> {
         let present = PresentViews::read(client, &chosen)?;
         let mut views = Vec::new();
         let mut taken = Vec::new();
+        let saved = contents.topics_by_name();
         for mut view in chosen {
-            let is_named = self.request.names(&view.saved.name);
+            let is_named =
+                self.request.names(&view.saved.name) || !saved.contains_key(&*view.saved.base);
             let base = view.base_among(targets);
             if let Some(own) = present.topics.get(&view.name) {
                 let is_equal = present.definitions.get(&view.name) == Some(&view.definition);
-                let has_base = own.view_of.as_deref() == Some(&*view.base)
-                    && present.base(&view).is_some();
+                let has_base =
+                    own.view_of.as_deref() == Some(&*view.base) && present.base(&view).is_some();
                 let is_earlier = has_base && if is_named { is_equal } else { base.is_some() };
                 if !is_earlier {
                     taken.push(view.name);

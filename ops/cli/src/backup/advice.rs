@@ -53,7 +53,7 @@ fn for_error(error: &BackupError) -> String {
             "; run `streambus cluster upgrade finalize`, or give --no-views"
         }
         BackupError::ForeignBase { .. } => {
-            "; name the base with --topic too, or name a restored copy of it with --set view.of=NAME"
+            "; restore the base too, name a restored copy of it with --set view.of=NAME, or leave the view out"
         }
         BackupError::Undecided(parts) => &for_undecided(parts),
         BackupError::NoAuthorizer => "; turn that on, or accept open topics with --skip acls",
@@ -143,7 +143,10 @@ pub(super) fn for_failure(failure: &RestoreFailure) -> String {
         }
         RestoreFailure::Query { .. } => format!("{failure}; --skip queries leaves queries out"),
         RestoreFailure::View { view, cause } => {
-            format!("{failure}{}; only --topic {view} tries it again", remedy(cause))
+            format!(
+                "{failure}{}; only --topic {view} tries it again",
+                remedy(cause)
+            )
         }
         RestoreFailure::Defaults(_) => {
             format!("{failure}; `streambus topic alter` sets other values")
