@@ -81,6 +81,7 @@ pub(crate) async fn create(
     let sink = sink_of(&plan)?;
     visitor.require_name(&new.name).await?;
     let sources = readable_sources(visitor, &new.name, &plan).await?;
+    Box::pin(refuse_views(visitor, sink, &sources)).await?;
     let mut query = define(visitor, &new, version, &sources).await?;
     let retention_ms = retention_ms_max(service, &query.owner).await?;
     let topics = own_topics(&query, &plan, retention_ms)?;
@@ -139,6 +140,26 @@ pub(crate) async fn create(
         name: new.name,
         notes,
     })
+}
+
+/// A view is no sink. And a query that wrote to the base of its source would read its own rows.
+async fn refuse_views(visitor: &mut Visitor, sink: &str, sources: &[Topic]) -> Result<()> {
+    if let Some(view) = sources
+        .iter()
+        .find(|it| it.view_of.as_deref() == Some(sink))
+    {
+        return Err(RefusalKind::Invalid.because(format!(
+            "the query would read its own rows, because {} is a view of {sink}; choose another sink",
+            view.name
+        )));
+    }
+    let found = find_topic(&mut visitor.client, sink).await?;
+    match found.and_then(|topic| topic.view_of) {
+        Some(base) => Err(RefusalKind::Invalid.because(format!(
+            "topic {sink} is a read-only view of {base}; choose another sink"
+        ))),
+        None => Ok(()),
+    }
 }
 
 async fn refuse_conditions(service: &Service, owner: &Owner, sink: &str) -> Result<()> {

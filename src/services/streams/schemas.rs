@@ -215,10 +215,10 @@ impl<'a> TopicSchemas<'a> {
         topic: &str,
     ) -> Result<TopicSchemas<'a>> {
         let mut context = String::new();
-        if crate::connector::find_topic(&mut visitor.client, topic)
-            .await?
-            .is_some()
-        {
+        let found = crate::connector::find_topic(&mut visitor.client, topic).await?;
+        // The records of a view were written with the subjects of its base.
+        let topic = found.as_ref().map_or(topic, |found| found.stored_name());
+        if found.is_some() {
             // A reader needs no right to see the setting, and gets wrong values without it.
             context =
                 Box::pin(service.topic_setting(&visitor.who, topic, "schema.context")).await?;

@@ -205,6 +205,17 @@ impl Service {
         Ok(setting.and_then(|one| one.value).unwrap_or_default())
     }
 
+    /// The topic that stores the records of a user's topic: the base of a view, or the topic itself.
+    pub(crate) async fn base_of(&self, who: &Owner, topic: &str) -> Result<String> {
+        let mut client = self.itself.connect_as(ALL_TENANTS_CLIENT, PATIENCE).await?;
+        let found = crate::connector::find_topic(&mut client, &who.stored_name(topic)).await?;
+        let Some(base) = found.and_then(|found| found.view_of) else {
+            return Ok(topic.to_owned());
+        };
+        let own = streambus_proto::tenant::split(&base).map_or(&*base, |(_, own)| own);
+        Ok(own.to_owned())
+    }
+
     pub(crate) fn is_suspended(&self, query: &Definition) -> bool {
         let tenant = query.owner.tenant.as_ref();
         tenant.is_some_and(|tenant| self.suspended.borrow().contains(tenant))

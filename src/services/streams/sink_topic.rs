@@ -39,7 +39,9 @@ pub(crate) async fn new_sink(
     let mut sources = Vec::new();
     let mut defaults = TopicSettings::new();
     for source in &query.sources {
-        let stored = query.owner.stored_name(&source.topic);
+        // A view shows the values of its base as its defaults.
+        let base = Box::pin(service.base_of(&query.owner, &source.topic)).await?;
+        let stored = query.owner.stored_name(&base);
         if sources.is_empty() {
             defaults = Box::pin(client.inherited_configs(&stored)).await?;
         }

@@ -125,13 +125,21 @@ pub(crate) async fn answer(
         return Err(no_topic(&request.topic));
     }
     let stored = service.catalogue.current().await?;
+    let asked = existing_topic(&mut visitor.client, &request.topic).await?;
     let mut graph = BTreeMap::new();
     let mut topics = vec![request.topic.clone()];
     while let Some(topic) = topics.pop() {
         if graph.contains_key(&topic) {
             continue;
         }
-        let writers = writers_of(service, &stored, &visitor.who, &topic).await?;
+        // A view gets its rows from the queries that write its base.
+        let mut writers = writers_of(service, &stored, &visitor.who, &topic).await?;
+        if writers.is_empty() && (topic != request.topic || asked.is_view()) {
+            let base = Box::pin(service.base_of(&visitor.who, &topic)).await?;
+            if base != topic {
+                writers = writers_of(service, &stored, &visitor.who, &base).await?;
+            }
+        }
         topics.extend(writers.iter().flat_map(|it| &it.1.sources).cloned());
         graph.insert(topic, writers);
     }
@@ -181,9 +189,9 @@ pub(crate) async fn answer(
             survey.add_writers(&source, &last, sampled);
         }
     }
-    let topic = existing_topic(&mut visitor.client, &request.topic).await?;
     // A partition without a leader must not stop the readers of a topic that no query writes.
     if !survey.queries.is_empty() {
+        let topic = existing_topic(&mut visitor.client, &request.topic).await?;
         survey.ends = offsets_of(&mut visitor.client, &topic, Latest, ReadUncommitted).await?;
     }
     Ok(survey)
