@@ -60,6 +60,7 @@ export type LagPoint = { lag: number; time_ms: number };
 export type LatestRecord = RecordView & { offsets_held_back?: Int64 | null };
 export type LinkSettings = { acls: boolean; all_acls?: boolean; bytes_per_second?: number | null; deletions?: boolean; exclude: string; groups: string; schema_context?: string; schemas: boolean; source: string; tenants?: string; topics: string };
 export type LinkState = "starting" | "mirroring" | "paused" | "source_down" | "stopped" | "promoting" | "promoted" | "failed_over";
+export type ListEdit = { add?: string | null; remove?: string | null };
 export type ListedDisk = Disk & { draining: boolean; error?: string | null };
 export type LoadPoint = { bytes_in: number; bytes_out: number; lag: number; lag_is_partial: boolean; produce_p50_ms?: number | null; produce_p99_ms?: number | null; records_in: number; requests: number; time_ms: number };
 export type LogLevel = { configured: string; dry_run?: boolean | null; expires_in_ms?: number | null; level: string };
@@ -109,7 +110,7 @@ export type Page_Reassignment = { items: Array<{ adding: Array<number>; partitio
 export type Page_Setting = { items: Array<{ default?: string | null; documentation?: string | null; name: string; read_only: boolean; sensitive: boolean; source: string; value?: string | null }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_Tenant = { items: Array<{ admins: Array<string>; dry_run?: boolean | null; id: string; metadata: Record<string, string>; name: string; quotas: TenantQuotas; status: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_TierView = { items: Array<{ high_watermark: Int64; local_bytes: number; local_start: Int64; log_start: Int64; partition: number; problem?: string | null; remote_bytes: number; state: string; tiered_end?: Int64 | null; waiting_bytes: number; waiting_ms: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
-export type Page_TopicSummary = { items: Array<{ bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
+export type Page_TopicSummary = { items: Array<{ bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number; view_of?: string | null }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_TransactionSummary = { items: Array<{ coordinator: number; id: string; producer_id: Int64; state: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type Page_User = { items: Array<{ credentials: Array<Credential>; dry_run?: boolean | null; name: string }>; missing?: Array<Missing>; next_cursor?: string | null; total: number };
 export type PartitionName = { partition: number; topic: string };
@@ -144,7 +145,8 @@ export type Seek = { offsets?: Array<NewOffset> | null; partitions?: Array<numbe
 export type SelectedRows = { columns: Array<string>; complete: boolean; read: number; rejections: Array<Rejection>; rows: Array<Record<string, unknown>>; warnings?: Array<string>; why: Array<string> };
 export type SessionState = { has_logins: boolean; has_session: boolean; needs_login: boolean };
 export type Setting = { default?: string | null; documentation?: string | null; name: string; read_only: boolean; sensitive: boolean; source: string; value?: string | null };
-export type SettingEdit = SettingValue | null;
+export type SettingChange = SettingValue | ListEdit;
+export type SettingEdit = SettingChange | null;
 export type SettingValue = string | number | boolean;
 export type SettingsPatch = { settings: Record<string, SettingEdit> };
 export type SlowPart = "queue" | "wire" | "loop";
@@ -160,9 +162,9 @@ export type TenantQuotas = { bytes_per_second?: number | null; connections?: num
 export type TenantStats = { bytes_in_per_second: number; bytes_out_per_second: number; id: string; quotas: Record<string, QuotaStats>; refusals: number; throttled_ms: number };
 export type TierView = { high_watermark: Int64; local_bytes: number; local_start: Int64; log_start: Int64; partition: number; problem?: string | null; remote_bytes: number; state: string; tiered_end?: Int64 | null; waiting_bytes: number; waiting_ms: number };
 export type TopicChange = { dry_run: boolean; name: string; partitions: number; preview?: Preview | null; replication_factor: number; without_effect?: Array<string> };
-export type TopicDetails = TopicSummary & { missing?: Array<Missing>; records?: Int64 | null; resize_error?: string | null; resizing: boolean; settings?: Record<string, string> | null; wanted_replication_factor?: number | null; write_caching_note?: string | null };
+export type TopicDetails = TopicSummary & { missing?: Array<Missing>; records?: Int64 | null; resize_error?: string | null; resizing: boolean; settings?: Record<string, string> | null; view_note?: string | null; wanted_replication_factor?: number | null; write_caching_note?: string | null };
 export type TopicPatch = { partitions?: number | null; replication_factor?: number | null; settings?: Record<string, SettingEdit> | null };
-export type TopicSummary = { bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number };
+export type TopicSummary = { bytes_in?: number | null; bytes_out?: number | null; id: string; internal: boolean; lag?: number | null; leaderless: number; name: string; partitions: number; protected: boolean; records_in?: number | null; replication_factor: number; size_bytes?: number | null; under_replicated: number; view_of?: string | null };
 export type TopicVerdict = { compared: number; difference?: string | null; mirror_hash: string; name: string; notes?: Array<string>; source_hash: string; unit: string };
 export type TransactionDetails = TransactionSummary & { partitions: Array<PartitionName>; producer_epoch: number; started_ms?: number | null; timeout_ms: number };
 export type TransactionSummary = { coordinator: number; id: string; producer_id: Int64; state: string };
@@ -257,7 +259,7 @@ export interface Routes {
   "GET /tenants/{id}": { params: { id: string }; body: undefined; answer: Tenant };
   "PUT /tenants/{id}": { params: { id: string; dry_run?: boolean }; body: TenantFields; answer: Tenant };
   "GET /tenants/{id}/stats": { params: { id: string }; body: undefined; answer: TenantStats };
-  "GET /topics": { params: { limit?: number; cursor?: string; search?: string; internal?: boolean; services?: boolean; load?: boolean; sort?: "name" | "partitions" | "size" | "rate" | "lag"; order?: "asc" | "desc" }; body: undefined; answer: Page_TopicSummary };
+  "GET /topics": { params: { limit?: number; cursor?: string; search?: string; view_of?: string; internal?: boolean; services?: boolean; load?: boolean; sort?: "name" | "partitions" | "size" | "rate" | "lag"; order?: "asc" | "desc" }; body: undefined; answer: Page_TopicSummary };
   "POST /topics": { params: { dry_run?: boolean }; body: NewTopic; answer: TopicChange };
   "DELETE /topics/{topic}": { params: { topic: string; dry_run?: boolean }; body: undefined; answer: Deleted };
   "GET /topics/{topic}": { params: { topic: string; load?: boolean }; body: undefined; answer: TopicDetails };

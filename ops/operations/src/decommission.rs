@@ -106,7 +106,7 @@ impl DecommissionProgress {
     pub fn of(client: &mut Client, node: &Node) -> Result<DecommissionProgress> {
         let takes_nothing = !node.runs() || node.is_in_maintenance(client)?;
         let moving = client.moving_partitions()?;
-        let replicas_left = node.holdings(&client.list_topics()?).replicas;
+        let replicas_left = node.holdings(&crate::topics::list_stored(client)?).replicas;
         let keeps_last_copies = replicas_left == 0 && find_last_copies(client, node)?.is_some();
         Ok(DecommissionProgress {
             replicas_left,

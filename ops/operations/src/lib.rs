@@ -52,6 +52,7 @@ pub mod transactions;
 pub mod unbuffered;
 pub mod upgrade;
 pub mod users;
+pub mod views;
 
 pub use error::{ErrorKind, Field, Hint, OperationError, Result};
 pub use mover::Watcher;

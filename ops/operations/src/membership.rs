@@ -42,7 +42,7 @@ pub fn await_handover(client: &mut Client, node: &Node) -> Result<()> {
     let number = node.number;
     let began = Instant::now();
     loop {
-        let topics = client.list_topics()?;
+        let topics = crate::topics::list_stored(client)?;
         let partitions = topics.iter().flat_map(|topic| topic.partitions.values());
         let led: Vec<_> = partitions
             .filter(|one| node.is_among(one.leader.as_slice()))

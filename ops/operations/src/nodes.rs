@@ -225,11 +225,11 @@ pub fn controller(nodes: &[Node]) -> Option<&Node> {
     nodes.iter().find(|node| node.role == Role::Controller)
 }
 
-/// All topics. `None` without a controller: a node does not describe them then.
+/// All topics except the views. `None` without a controller: a node does not describe them then.
 pub fn known_topics(client: &mut Client, nodes: &[Node]) -> Result<Option<Vec<Topic>>> {
-    Ok(controller(nodes)
-        .map(|_| client.list_topics())
-        .transpose()?)
+    controller(nodes)
+        .map(|_| crate::topics::list_stored(client))
+        .transpose()
 }
 
 /// The error of an operation that must know where the replicas are, if there is no controller.

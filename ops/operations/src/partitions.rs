@@ -58,9 +58,17 @@ pub fn ends(client: &mut Client, partitions: &[TopicPartition]) -> Gathered<Offs
     })
 }
 
-/// As [`ranges`], the sizes. They need the right to describe the cluster.
+/// As [`ranges`], the sizes. They need the right to describe the cluster. A view has the size 0.
 pub fn sizes(client: &mut Client, partitions: &[TopicPartition]) -> Gathered<Sizes> {
-    of_led(client, partitions, Client::gather_sizes)
+    let router = client.router();
+    let (of_views, stored): (Vec<_>, Vec<_>) = partitions
+        .iter()
+        .cloned()
+        .partition(|one| router.topic(&one.topic).is_some_and(Topic::is_view));
+    of_led(client, &stored, Client::gather_sizes).map(|mut sizes| {
+        sizes.extend(of_views.into_iter().map(|one| (one, 0)));
+        sizes
+    })
 }
 
 /// The size of one replica of a topic, if that of each partition is known.

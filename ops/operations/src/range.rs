@@ -173,6 +173,9 @@ impl RecordRange {
         if !self.refuses_gaps() {
             return Ok(());
         }
+        let Some(partition) = &deletion::log_with_gaps(client, partition)? else {
+            return Ok(());
+        };
         // A time finds the first record that is left. Those just before it may be the range's too.
         if self.times().from_ms.is_some() {
             offsets.start = Offset(offsets.start.0 - 1).max(log_start);

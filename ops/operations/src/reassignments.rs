@@ -72,7 +72,7 @@ fn check_brokers(brokers: &[BrokerId], nodes: &[Node]) -> Result<()> {
 
 /// The leader and the replicas of a partition that exists.
 fn look_up(client: &mut Client, partition: &TopicPartition) -> Result<Partition> {
-    let topic = topics::find(client, &partition.topic)?;
+    let topic = topics::find_stored(client, &partition.topic)?;
     partitions::find(&topic, partition.index)?;
     Ok(topic.partitions[&partition.index].clone())
 }

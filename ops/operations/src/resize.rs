@@ -24,7 +24,7 @@ pub fn has_factor(client: &mut Client, topic: &Topic, factor: i16) -> Result<boo
 
 /// Checks that a topic can get this many replicas.
 pub(crate) fn check(client: &mut Client, topic: &str, factor: i16) -> Result<()> {
-    topics::find(client, topic)?;
+    topics::find_stored(client, topic)?;
     left(&Survey::take(client)?, topic, factor).map(drop)
 }
 

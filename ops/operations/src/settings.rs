@@ -83,7 +83,10 @@ impl SettingsOwner<'_> {
             client.alter_configs(&resource, &changes, dry_run)
         };
         match altered {
-            Ok(()) => Ok(changes.into_iter().map(|change| change.name).collect()),
+            Ok(()) => {
+                changes.dedup_by(|one, other| one.name == other.name);
+                Ok(changes.into_iter().map(|change| change.name).collect())
+            }
             // Kafka's name for the cluster is empty, and that for a node is a broker id.
             Err(ClientError::Refused { refusal, .. }) => Err(refusal.of(self.to_string()).into()),
             Err(error) => Err(error.into()),

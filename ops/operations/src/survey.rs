@@ -99,7 +99,7 @@ impl Survey {
     pub(crate) fn take(client: &mut Client) -> Result<Survey> {
         // A reassignment may begin or end in between. Its extra replicas must not count as settled.
         let mut moving = client.moving_partitions()?;
-        let topics = client.list_topics()?;
+        let topics = crate::topics::list_stored(client)?;
         moving.extend(client.moving_partitions()?);
         let mut nodes = Vec::new();
         for mut node in Node::all(client)? {

@@ -11,7 +11,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 
-use crate::{ErrorKind, Result, partitions, topics};
+use crate::{ErrorKind, Result, partitions, topics, views};
 
 /// A read that fails takes half a second, so a thousand partitions can't all be tried.
 const TRIED_MAX: usize = 8;
@@ -21,6 +21,7 @@ pub const UNREADABLE: &str = "cannot be read from the disk or from tiered storag
 /// The partitions of these topics, or of all tiered topics if none is named.
 pub fn status(client: &mut Client, names: &[String]) -> Result<Gathered<TierStatuses>> {
     let topics = topics::named_or_all(client, names)?;
+    topics.iter().try_for_each(views::refuse)?;
     let chosen = topics
         .iter()
         .filter(|topic| !names.is_empty() || !topic.is_internal);

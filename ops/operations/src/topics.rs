@@ -8,7 +8,7 @@ use streambus_client::blocking::{Client, ConfigChange, ConfigResource, CreatedTo
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
 
-use crate::{ErrorKind, Hint, Result, resize};
+use crate::{ErrorKind, Hint, Result, resize, views};
 
 /// The longest name of a topic.
 const NAME_BYTES_MAX: usize = 249;
@@ -51,10 +51,33 @@ pub fn find(client: &mut Client, name: &str) -> Result<Topic> {
     Err(kind.because(message).hinting(hint))
 }
 
-/// These topics, or all if none is named.
+/// As [`find`], for an operation on the topic's logs or replicas. It refuses a view.
+pub fn find_stored(client: &mut Client, name: &str) -> Result<Topic> {
+    let topic = find(client, name)?;
+    views::refuse(&topic)?;
+    Ok(topic)
+}
+
+/// As [`find`], for a reader. It refuses a view that serves nothing.
+pub fn find_readable(client: &mut Client, name: &str) -> Result<Topic> {
+    let topic = find(client, name)?;
+    match views::closed_note(client, &topic) {
+        Some(why) => Err(ErrorKind::Forbidden.because(why)),
+        None => Ok(topic),
+    }
+}
+
+/// All topics except the views, so that each replica is there once.
+pub fn list_stored(client: &mut Client) -> Result<Vec<Topic>> {
+    let mut topics = client.list_topics()?;
+    topics.retain(|topic| !topic.is_view());
+    Ok(topics)
+}
+
+/// These topics, or all except the views if none is named.
 pub fn named_or_all(client: &mut Client, names: &[String]) -> Result<Vec<Topic>> {
     if names.is_empty() {
-        return Ok(client.list_topics()?);
+        return list_stored(client);
     }
     let mut seen = BTreeSet::new();
     names
@@ -134,7 +157,8 @@ pub struct Shortfall {
 impl Shortfall {
     /// All such topics among some.
     pub fn among(client: &mut Client, topics: &[Topic]) -> Result<Vec<Shortfall>> {
-        let names: Vec<&str> = topics.iter().map(|topic| &*topic.name).collect();
+        let stored = topics.iter().filter(|topic| !topic.is_view());
+        let names: Vec<&str> = stored.map(|topic| &*topic.name).collect();
         let wanted = client.wanted_replicas(&names)?;
         let short = topics.iter().filter_map(|topic| {
             let wanted = *wanted.get(&*topic.name)?;

@@ -56,6 +56,7 @@ pub fn silent(
     topics: &[Topic],
     older_than_ms: u64,
 ) -> Result<Vec<OpenTransaction>> {
+    topics.iter().try_for_each(crate::views::refuse)?;
     let partitions: Vec<_> = topics.iter().flat_map(partitions::all).collect();
     let last_write_ms = ago(older_than_ms);
     let mut open = client.open_transactions(&partitions)?;

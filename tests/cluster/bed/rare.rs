@@ -72,6 +72,11 @@ fn rare_sql_is_answered_or_refused() {
 }
 
 #[test]
+fn commands_routes_and_sql_know_views() {
+    play_file("views");
+}
+
+#[test]
 fn a_share_group_changes_and_shows_only_the_topics_of_its_caller() {
     let bed = small_bed();
     let admin = bed.admin();

@@ -108,3 +108,29 @@ export async function a_tiered_topic_shows_both_tiers_and_its_problem(visitor, c
   await visitor.follow("Topics");
   await cluster.api("DELETE /topics/history");
 }
+
+export async function a_view_is_created_read_and_gets_other_keys(visitor, cluster) {
+  await cluster.api("POST /topics", { name: "quotes", partitions: 1 });
+  const records = ["ACME", "INIT"].map((key) => ({ key, value: `price of ${key}` }));
+  await cluster.api("POST /topics/quotes/records", { records });
+  await visitor.open("topics/quotes");
+  await visitor.click("Create view");
+  await visitor.fill({ Name: "my-quotes", Keys: "ACME" });
+  await visitor.submit("Create");
+  await visitor.see("View of quotes");
+  await visitor.see("price of ACME");
+  assert.equal(await visitor.page.getByText("price of INIT").count(), 0);
+  assert.equal(await visitor.page.getByRole("button", { name: "Produce" }).count(), 0);
+  await visitor.check("topic-view");
+
+  await visitor.click("Change keys");
+  await visitor.fill({ Add: "INIT", Remove: "ACME" });
+  await visitor.submit("Change");
+  await visitor.page.reload();
+  await visitor.see("price of INIT");
+  await visitor.follow("quotes");
+  await visitor.see("my-quotes");
+  await visitor.check("topic-with-views");
+  await visitor.open("topics");
+  await cluster.api("DELETE /topics/quotes");
+}

@@ -351,7 +351,7 @@ fn prepare(
             "send 1 to {RECORDS_MAX} records"
         )));
     }
-    let topic = topics::find(client, name)?;
+    let topic = topics::find_stored(client, name)?;
     Right::on_topic(AclOperation::Write, name).require(client)?;
     // The leader checks a single record in time. But it may ignore a condition.
     let demands = if records.len() == 1 && !session.dry_run && !records[0].has_condition() {

@@ -253,7 +253,7 @@ impl Scan {
         by_default: Position,
         is_partial: bool,
     ) -> Result<Scan, ApiError> {
-        let topic = topics::find(client, name)?;
+        let topic = topics::find_readable(client, name)?;
         Right::on_topic(AclOperation::Read, name).require(client)?;
         let cursor = cursor.filter(|text| !text.is_empty());
         let cursor = cursor.map(|text| Cursor::parse(text).ok_or_else(wrong_cursor));

@@ -11,7 +11,7 @@ use streambus_client::router::Topic;
 use streambus_operations::groups::{self, Group, GroupFilter};
 use streambus_operations::nodes::Node;
 use streambus_operations::results::Missing;
-use streambus_operations::{acls, partitions};
+use streambus_operations::{acls, partitions, topics};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::inserted::Inserted;
 use streambus_telemetry::now_ms;
@@ -218,7 +218,7 @@ async fn list_core_partitions(
             ApiError::not_found(format!("node {} runs no core {core}", node.number))
         })?;
         let mut own = BTreeMap::new();
-        for topic in client.list_topics()? {
+        for topic in topics::list_stored(client)? {
             let all = topic.partitions.values();
             for one in all.filter(|one| one.replicas.contains(&broker)) {
                 let name = TopicPartition::new(topic.name.clone(), one.index);

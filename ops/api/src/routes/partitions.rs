@@ -128,7 +128,7 @@ async fn delete_records(
     Params(query): Params<TrimQuery>,
 ) -> Response {
     let work = move |client: &mut Client, session: &Session| {
-        let partition = partitions::find(&topics::find(client, &name)?, index)?;
+        let partition = partitions::find(&topics::find_stored(client, &name)?, index)?;
         Right::on_topic(AclOperation::Delete, &name).require(client)?;
         if session.dry_run {
             partitions::check_trim(client, &name)?;

@@ -8,6 +8,7 @@ use streambus_client::blocking::{Client, ConfigChange, ConfigEntry, ConfigOperat
 use streambus_operations::preview::Preview;
 use streambus_operations::results::Setting;
 use streambus_operations::settings::{SettingsOwner, set_without_effect};
+use streambus_operations::views::list_changes;
 use utoipa::ToSchema;
 use utoipa_axum::routes;
 
@@ -55,21 +56,58 @@ impl SettingValue {
     }
 }
 
-/// A value, or null for the default.
+/// Changes a list, such as `view.keys`, and keeps what others have added or removed meanwhile.
 #[derive(Deserialize, ToSchema)]
-pub(super) struct SettingEdit(Option<SettingValue>);
+#[serde(deny_unknown_fields)]
+struct ListEdit {
+    /// Items with commas.
+    add: Option<String>,
+    /// Items with commas.
+    remove: Option<String>,
+}
+
+/// A value, or a change of a list.
+#[derive(Deserialize, ToSchema)]
+#[serde(
+    untagged,
+    expecting = "expected a string, a number or a boolean as the value of a setting, or for a list an object with `add` or `remove`"
+)]
+enum SettingChange {
+    Value(SettingValue),
+    List(ListEdit),
+}
+
+/// A change, or null for the default.
+#[derive(Deserialize, ToSchema)]
+pub(super) struct SettingEdit(Option<SettingChange>);
 
 pub(super) fn changes(
     settings: &BTreeMap<String, SettingEdit>,
 ) -> Result<Vec<ConfigChange>, ApiError> {
-    let changes = settings.iter().map(|(name, value)| {
-        let value = value.0.as_ref().map(SettingValue::text).transpose()?;
-        Ok(ConfigChange {
+    let mut changes = Vec::new();
+    for (name, edit) in settings {
+        let operation = match &edit.0 {
+            None => ConfigOperation::Delete,
+            Some(SettingChange::Value(value)) => ConfigOperation::Set(value.text()?),
+            Some(SettingChange::List(ListEdit {
+                add: None,
+                remove: None,
+            })) => {
+                return Err(ApiError::bad_request(format!(
+                    "the object for {name} is empty; give `add` or `remove`"
+                )));
+            }
+            Some(SettingChange::List(ListEdit { add, remove })) => {
+                changes.extend(list_changes(name, add.as_deref(), remove.as_deref()));
+                continue;
+            }
+        };
+        changes.push(ConfigChange {
             name: name.clone(),
-            operation: value.map_or(ConfigOperation::Delete, ConfigOperation::Set),
-        })
-    });
-    changes.collect()
+            operation,
+        });
+    }
+    Ok(changes)
 }
 
 #[derive(Deserialize, ToSchema)]

@@ -22,7 +22,7 @@ async fn list_tiers(
     Params(paging): Params<Paging>,
 ) -> Response {
     let work = move |client: &mut Client, _: &Session| {
-        let all = partitions::all(&topics::find(client, &name)?);
+        let all = partitions::all(&topics::find_stored(client, &name)?);
         let page = paging.of(all, |one| padded(one.index))?;
         let (found, gaps) = tiers::of_partitions(client, &page.items)?.partial();
         let views = found

@@ -17,10 +17,11 @@ use streambus_operations::results::{Missing, TopicSummary};
 use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::TopicEdit;
 use streambus_operations::unbuffered::caching_note;
-use streambus_operations::{partitions, resize, topics};
+use streambus_operations::{partitions, resize, topics, views};
 use streambus_proto::acl::AclOperation;
 use streambus_proto::protection::Protection;
 use streambus_settings::layers::ConfigSource;
+use streambus_settings::views::is_setting as is_view_setting;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -80,6 +81,8 @@ fn summary(topic: &Topic, protected: bool, sizes: &Sizes, loads: &Loads) -> Topi
 struct TopicQuery {
     /// Only topics whose names contain this, in any case.
     search: Option<String>,
+    /// Only the views of this topic.
+    view_of: Option<String>,
     /// Whether to list the broker's own topics too.
     internal: Option<bool>,
     /// Whether to list the topics of the registry, the audit log, mirrors and queries. The default
@@ -134,6 +137,7 @@ async fn list_topics(
         let topics = all.iter().filter(|topic| {
             (query.internal == Some(true) || !topic.is_internal)
                 && (query.services != Some(false) || !is_of_service(session, &topic.name))
+                && (query.view_of.is_none() || topic.view_of.as_deref() == query.view_of.as_deref())
                 && (search.is_empty() || topic.name.to_lowercase().contains(&search))
         });
         let topics: Vec<&Topic> = topics.collect();
@@ -173,6 +177,7 @@ struct TopicDetails {
     #[serde(flatten)]
     summary: TopicSummary,
     /// The offsets between the starts and the ends. Compaction and transactions leave gaps in them.
+    /// Null for a view.
     records: Option<Int64>,
     /// The settings of the topic itself. Null without the right to describe them.
     settings: Option<BTreeMap<String, String>>,
@@ -182,6 +187,9 @@ struct TopicDetails {
     /// buffer. It is left out if there is no such reason, or `settings` is null.
     #[serde(skip_serializing_if = "Option::is_none")]
     write_caching_note: Option<String>,
+    /// Why a view serves nothing. It is left out otherwise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view_note: Option<String>,
     /// Whether the node that answers changes its replication factor.
     resizing: bool,
     /// Why that has failed.
@@ -224,14 +232,17 @@ async fn get_topic(
         if !session.sees_only_status
             && Right::on_topic(AclOperation::DescribeConfigs, &name).is_held(client)?
         {
-            wanted = client.wanted_replicas(&[&name])?.remove(&name);
-            let all = client.describe_configs(&ConfigResource::Topic(name), false);
+            let all = client.describe_configs(&ConfigResource::Topic(name.clone()), false);
             let all = unless_forbidden(all)?;
-            write_caching_note = caching_note(client, &topic, all.as_deref().unwrap_or_default())?;
+            if !topic.is_view() {
+                wanted = client.wanted_replicas(&[&name])?.remove(&name);
+                write_caching_note =
+                    caching_note(client, &topic, all.as_deref().unwrap_or_default())?;
+            }
             settings = all.map(|all| {
-                let own = all
-                    .into_iter()
-                    .filter(|one| one.source == ConfigSource::Topic.code());
+                let own = all.into_iter().filter(|one| {
+                    one.source == ConfigSource::Topic.code() || is_view_setting(&one.name)
+                });
                 own.filter_map(|one| Some((one.name, one.value?))).collect()
             });
         }
@@ -242,10 +253,14 @@ async fn get_topic(
                 &sizes,
                 &loads,
             ),
-            records: counts.sum::<Option<i64>>().map(Int64),
+            records: counts
+                .sum::<Option<i64>>()
+                .filter(|_| !topic.is_view())
+                .map(Int64),
             settings,
             wanted_replication_factor: wanted,
             write_caching_note,
+            view_note: views::closed_note(client, &topic),
             resizing: job.as_ref().is_some_and(|job| job.running),
             resize_error: job.and_then(|job| job.error),
             missing: gaps.iter().map(Missing::of).chain(lacks).collect(),
@@ -265,7 +280,8 @@ struct NewTopic {
     /// The default is 3, or one replica on each node of a smaller cluster.
     #[schema(minimum = 1)]
     replication_factor: Option<i16>,
-    /// Values by Kafka's names, such as `cleanup.policy`.
+    /// Values by Kafka's names, such as `cleanup.policy`. With `view.of` and a filter, such as
+    /// `view.keys`, the topic is a view. Leave out the two counts then.
     settings: Option<BTreeMap<String, SettingValue>>,
 }
 
@@ -428,7 +444,7 @@ pub(super) struct Deleted {
     pub(super) preview: Option<Preview>,
 }
 
-/// Delete a topic with its records.
+/// Delete a topic with its records and its views.
 #[utoipa::path(delete, path = "/topics/{topic}", tag = "topics", responses((status = 200, body = Deleted)))]
 async fn delete_topic(session: Session, Names(name): Names<String>) -> Response {
     let work = move |client: &mut Client, session: &Session| {

@@ -83,7 +83,7 @@ struct HangingQuery {
 /// Only a caller who may read a topic sees its producers.
 fn readable_topics(client: &mut Client) -> Result<Vec<Topic>, ApiError> {
     let mut topics = Vec::new();
-    for topic in client.list_topics()? {
+    for topic in topics::list_stored(client)? {
         if Right::on_topic(AclOperation::Read, &topic.name).is_held(client)? {
             topics.push(topic);
         }
@@ -135,7 +135,8 @@ struct Aborted {
 async fn abort_hanging_transaction(session: Session, Body(abort): Body<Abort>) -> Response {
     let work = move |client: &mut Client, session: &Session| {
         Right::ADMIN.require(client)?;
-        let partition = partitions::find(&topics::find(client, &abort.topic)?, abort.partition)?;
+        let partition =
+            partitions::find(&topics::find_stored(client, &abort.topic)?, abort.partition)?;
         // A transactional id that the caller may not see would seem to hang.
         let open =
             transactions::hanging_of(&mut session.seeing_all()?, &partition, abort.producer_id.0)?;

@@ -55,7 +55,7 @@ impl Remove {
         let preview = || {
             // The removal itself waits for a node that has just stopped, and this check does not.
             if self.dry_run {
-                let topics = client.list_topics()?;
+                let topics = streambus_operations::topics::list_stored(&mut client)?;
                 membership::check_removable(&mut client, &node, &topics, last_copies)?;
             }
             Ok(Preview::of_node_removal(&mut client, &node, last_copies))

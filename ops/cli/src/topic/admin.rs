@@ -1,6 +1,6 @@
 //! Creates, changes and deletes topics.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, NewTopic};
@@ -9,7 +9,7 @@ use streambus_client::error::ClientError;
 use streambus_operations::preview::Preview;
 use streambus_operations::settings::{SettingsOwner, set_without_effect, without_effect};
 use streambus_operations::topics::{Shortfall, TopicEdit};
-use streambus_operations::{ErrorKind, OperationError, resize, topics};
+use streambus_operations::{ErrorKind, OperationError, resize, topics, views};
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_settings::topics::IN_SYNC_MIN;
 use streambus_terminal::bootstrap::local_broker;
@@ -21,7 +21,7 @@ use crate::confirm::Consent;
 use crate::connect::{connect, pair};
 use crate::{CliError, shortfall};
 
-/// Create a topic.
+/// Create a topic, or with --set view.of=TOPIC and a filter such as --set view.keys=A,B a view.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "create")]
 pub(super) struct Create {
@@ -68,6 +68,12 @@ impl Create {
             created => created?,
         };
         let topic = client.wait_for_topic(&self.name)?;
+        if let Some(base) = &topic.view_of {
+            let partitions = count(topic.partitions.len() as u64, "partition");
+            eprintln!("view {} created with the {partitions} of {base}", self.name);
+            print_notes(views::closed_note(&mut client, &topic).as_slice());
+            return Ok(());
+        }
         let first = topic.partitions.values().next();
         let replicas = first.map_or(0, |partition| partition.replicas.len());
         // The topic exists, so a failed question about it is no failure of the command.
@@ -110,6 +116,12 @@ pub(super) struct Alter {
     /// a setting to return to its default; may be repeated
     #[argh(option, short = 'd')]
     unset: Vec<String>,
+    /// items to add to a list, as in view.keys=A,B; may be repeated
+    #[argh(option)]
+    add: Vec<String>,
+    /// items to remove from a list, in the same form; may be repeated
+    #[argh(option)]
+    remove: Vec<String>,
     /// only show what would be destroyed, and what depends on it
     #[argh(switch)]
     dry_run: bool,
@@ -135,9 +147,16 @@ impl Alter {
             name: name.clone(),
             operation: ConfigOperation::Delete,
         }));
+        let added = lists("--add", &self.add)?;
+        let removed = lists("--remove", &self.remove)?;
+        for name in added.keys().chain(removed.keys()).collect::<BTreeSet<_>>() {
+            let add = added.get(name).map(String::as_str);
+            let remove = removed.get(name).map(String::as_str);
+            changes.extend(views::list_changes(name, add, remove));
+        }
         if changes.is_empty() && self.partitions.is_none() && self.replication_factor.is_none() {
             return Err(CliError::Refused(
-                "nothing to alter: give --partitions, --replication-factor, --set or --unset"
+                "nothing to alter: give --partitions, --replication-factor, --set or --unset, or for a list --add or --remove"
                     .to_owned(),
             ));
         }
@@ -165,7 +184,18 @@ impl Alter {
     }
 }
 
-/// Delete topics and all their records.
+/// The items that a repeated flag gives for each list, with commas.
+fn lists(flag: &str, given: &[String]) -> Result<BTreeMap<String, String>, CliError> {
+    let mut lists = BTreeMap::new();
+    for text in given {
+        let (name, items) = pair(flag, text)?;
+        let earlier = lists.remove(&name).map_or_default(|it: String| it + ",");
+        lists.insert(name, earlier + &items);
+    }
+    Ok(lists)
+}
+
+/// Delete topics with all their records and their views.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "delete")]
 pub(super) struct DeleteTopics {

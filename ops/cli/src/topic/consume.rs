@@ -187,11 +187,13 @@ impl Consume {
         names.dedup();
         let mut partitions = Vec::new();
         let mut decoders = BTreeMap::new();
+        // Share groups read no views.
+        let find = match share {
+            Some(_) => topics::find_stored,
+            None => topics::find_readable,
+        };
         for name in names.iter().copied() {
-            partitions.extend(chosen_partitions(
-                &topics::find(client, name)?,
-                &self.partition,
-            )?);
+            partitions.extend(chosen_partitions(&find(client, name)?, &self.partition)?);
             decoders.extend(self.decoder(client, name)?.map(|it| (name.to_owned(), it)));
         }
         let out = BufWriter::with_capacity(buffer_bytes, stdout().lock());

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
-use streambus_client::blocking::{Client, ConfigEntry, ConfigResource};
+use streambus_client::blocking::{Client, ConfigEntry, ConfigOwner, ConfigResource};
 use streambus_client::gathered::{Gap, Gathered};
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::{Partition, Topic};
@@ -12,12 +12,13 @@ use streambus_operations::int64::Int64;
 use streambus_operations::results::{self, Missing, PartitionView, TopicSummary};
 use streambus_operations::topics::Shortfall;
 use streambus_operations::unbuffered::caching_note;
-use streambus_operations::{partitions, topics};
+use streambus_operations::{partitions, topics, views};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::BrokerId;
 use streambus_settings::caching;
 use streambus_settings::tiering;
 use streambus_settings::topics::{IN_SYNC_MIN, RETENTION_MS};
+use streambus_settings::views::is_setting as is_view_setting;
 use streambus_settings::{Setting, table};
 use streambus_terminal::Format;
 use streambus_terminal::bootstrap::local_broker;
@@ -74,18 +75,20 @@ fn replicas(topic: &Topic) -> usize {
 fn listed(topics: &[Topic], format: Format) -> String {
     match format {
         Format::Text => {
+            let has_views = topics.iter().any(Topic::is_view);
+            let mut heads = vec!["TOPIC", "PARTITIONS", "REPLICAS"];
+            heads.extend(has_views.then_some("VIEW OF"));
             let rows = topics.iter().map(|topic| {
-                let partitions = topic.partitions.len().to_string();
-                vec![
+                let mut row = vec![
                     topic.name.to_string(),
-                    partitions,
+                    topic.partitions.len().to_string(),
                     replicas(topic).to_string(),
-                ]
+                ];
+                let base = topic.view_of.as_deref().unwrap_or("-");
+                row.extend(has_views.then(|| base.to_owned()));
+                row
             });
-            table(
-                &["TOPIC", "PARTITIONS", "REPLICAS"],
-                &rows.collect::<Vec<_>>(),
-            )
+            table(&heads, &rows.collect::<Vec<_>>())
         }
         Format::Json => json::array(topics.iter().map(TopicSummary::of)),
     }
@@ -188,7 +191,7 @@ fn describe(
     sections: &[Section],
 ) -> Result<String, CliError> {
     let topic = topics::find(client, name)?;
-    let shown_configs = visible_configs(client, name)?;
+    let shown_configs = visible_configs(client, &topic)?;
     if shown_configs.is_none() {
         if sections == [Section::Settings] {
             return Err(CliError::Refused(hidden_settings(name)));
@@ -205,10 +208,16 @@ fn describe(
         eprintln!("some offsets or sizes are unknown: {gap}");
     }
     let shortfalls = Shortfall::among(client, std::slice::from_ref(&topic))?;
-    let caching = caching_note(client, &topic, &configs)?;
+    let remarks = Remarks::of(client, &topic, &configs)?;
     Ok(match format {
         Format::Text => {
-            let notes = [caching, hold::note(name, &configs)];
+            let views = Some(remarks.views.join(", ")).filter(|all| !all.is_empty());
+            let notes = [
+                views.map(|all| format!("views: {all}")),
+                remarks.view_note,
+                remarks.write_caching_note,
+                hold::note(name, &configs),
+            ];
             let notes: String = notes.into_iter().flatten().map(|it| it + "\n").collect();
             to_text(&topic, &described, &configs, sections)
                 + &shortfall::to_text(&shortfalls)
@@ -226,20 +235,58 @@ fn describe(
                 &defaults,
                 &shortfalls,
                 &gaps,
-                caching,
+                remarks,
             )
         }
     })
 }
 
-/// The settings of a topic. `None` if the user may not see them.
-fn visible_configs(client: &mut Client, name: &str) -> Result<Option<Vec<ConfigEntry>>, CliError> {
-    let mut configs = match client.describe_configs(&ConfigResource::Topic(name.to_owned()), false)
-    {
+/// What a description says besides partitions and settings.
+#[derive(Default, Serialize)]
+struct Remarks {
+    /// The topic's views that the user may describe.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    views: Vec<String>,
+    /// Why a view serves nothing.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view_note: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    write_caching_note: Option<String>,
+}
+
+impl Remarks {
+    fn of(
+        client: &mut Client,
+        topic: &Topic,
+        configs: &[ConfigEntry],
+    ) -> Result<Remarks, CliError> {
+        let views = views::of(client, &[&topic.name])?;
+        Ok(Remarks {
+            views: views.iter().map(|view| view.name.to_string()).collect(),
+            view_note: views::closed_note(client, topic),
+            write_caching_note: caching_note(client, topic, configs)?,
+        })
+    }
+}
+
+/// The settings of a topic, and of a view only its own. `None` if the user may not see them.
+fn visible_configs(
+    client: &mut Client,
+    topic: &Topic,
+) -> Result<Option<Vec<ConfigEntry>>, CliError> {
+    let resource = ConfigResource::Topic(topic.name.to_string());
+    let mut configs = match client.describe_configs(&resource, false) {
         Err(error) if error.code() == Some(ErrorCode::TopicAuthorizationFailed) => return Ok(None),
         described => described?,
     };
     configs.iter_mut().for_each(mark_default);
+    if topic.is_view() {
+        configs.retain(|config| is_view_setting(&config.name));
+        // The broker calls the owner a default, so that tools which manage settings leave it alone.
+        for config in &mut configs {
+            config.source = ConfigOwner::Topic.source();
+        }
+    }
     Ok(Some(configs))
 }
 
@@ -358,12 +405,15 @@ fn to_text(
         "LATEST",
         size,
     ];
+    let storage = match &topic.view_of {
+        Some(base) => format!("a view of {base}"),
+        None => total_bytes(partitions).map_or_else(|| "size unknown".to_owned(), bytes),
+    };
     let summary = format!(
-        "topic {}  id {}  {}  {}{of_tier}\n",
+        "topic {}  id {}  {}  {storage}{of_tier}\n",
         topic.name,
         topic.id,
         count(partitions.len() as u64, "partition"),
-        total_bytes(partitions).map_or_else(|| "size unknown".to_owned(), bytes),
     );
     let rows: Vec<_> = partitions.iter().map(to_row).collect();
     let set: Vec<_> = configs
@@ -395,8 +445,8 @@ struct DescribedTopic<'a> {
     partitions: Vec<PartitionView>,
     /// Null without the right to describe them.
     settings: Option<Vec<results::Setting>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    write_caching_note: Option<String>,
+    #[serde(flatten)]
+    remarks: Remarks,
     #[serde(skip_serializing_if = "Option::is_none")]
     restore_hold_note: Option<String>,
     #[serde(skip_serializing_if = "<[_]>::is_empty")]
@@ -413,7 +463,7 @@ fn to_json(
     defaults: &BTreeMap<String, String>,
     shortfalls: &[Shortfall],
     gaps: &[Gap],
-    write_caching_note: Option<String>,
+    remarks: Remarks,
 ) -> String {
     let mut summary = TopicSummary::of(topic);
     summary.size_bytes = total_bytes(partitions).map(u64::cast_signed);
@@ -437,7 +487,7 @@ fn to_json(
         summary,
         partitions: partitions.collect(),
         settings: configs.map(|configs| configs.iter().map(setting).collect()),
-        write_caching_note,
+        remarks,
         restore_hold_note: hold::note(&topic.name, configs.unwrap_or_default()),
         waiting_for_nodes: shortfalls,
         missing,
@@ -534,7 +584,7 @@ mod tests {
             &BTreeMap::from([("segment.ms".to_owned(), "1".to_owned())]),
             &[],
             &[],
-            None,
+            Remarks::default(),
         );
         let value: serde_json::Value = serde_json::from_str(&text).unwrap();
         assert_eq!(value["name"], "orders");

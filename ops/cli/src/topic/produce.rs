@@ -200,7 +200,7 @@ impl Produce {
             ));
         }
         let mut client = connect(&self.bootstrap)?;
-        let topic = topics::find(&mut client, &self.name)?;
+        let topic = topics::find_stored(&mut client, &self.name)?;
         let [key_encoder, value_encoder] = self.encoders(&mut client)?;
         let settings = TopicSettings::read(&mut client, &self.name)?;
         let recipe = Recipe {

@@ -58,7 +58,7 @@ struct TrimmedPartition {
 impl Trim {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let client = &mut connect(&self.bootstrap)?;
-        let chosen = chosen_partitions(&topics::find(client, &self.name)?, &self.partition)?;
+        let chosen = chosen_partitions(&topics::find_stored(client, &self.name)?, &self.partition)?;
         check_may_delete(client, &self.name)?;
         partitions::check_trim(client, &self.name)?;
         let old = client.start_offsets(&chosen).whole().map_err(|error| {

@@ -122,7 +122,7 @@ pub(super) struct Abort {
 impl Abort {
     pub(super) fn run(&self) -> Result<(), CliError> {
         let mut client = connect_to_all(&self.bootstrap)?;
-        let topic = topics::find(&mut client, &self.topic)?;
+        let topic = topics::find_stored(&mut client, &self.topic)?;
         let partition = partitions::find(&topic, self.partition)?;
         let hanging = transactions::hanging_of(&mut client, &partition, self.producer)?;
         if !Consent::of(self.dry_run, self.yes).given(|| Ok(Preview::of_abort(&hanging)))? {

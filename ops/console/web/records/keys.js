@@ -18,7 +18,7 @@ const excusing = (statuses) => (/** @type {unknown} */ error) => {
  * @param {import("../api.js").TopicDetails} details
  * @param {string} key
  */
-export async function latestOf({ name: topic, settings }, key) {
+export async function latestOf({ name: topic, settings, view_of }, key) {
   let heldBack = "";
   /** @type {(text: string, key_schema_id?: number) => Promise<import("../api.js").LatestRecord | undefined>} */
   const find = (text, key_schema_id) =>
@@ -34,8 +34,10 @@ export async function latestOf({ name: topic, settings }, key) {
     });
   const plain = await find(key);
   if (plain) return plain;
-  const context = settings?.["schema.context"] ?? ".";
-  const subject = `${context === "." ? "" : `:${context}:`}${topic}-key`;
+  // The records of a view were written with the subjects of its base.
+  const base = view_of ? await api("GET /topics/{topic}", { topic: view_of }).catch(excusing([403, 404])) : undefined;
+  const context = (base?.settings ?? settings)?.["schema.context"] ?? ".";
+  const subject = `${context === "." ? "" : `:${context}:`}${view_of ?? topic}-key`;
   const versions = await versionsOf(subject).catch(excusing([403, 404]));
   for (const version of versions?.toReversed() ?? []) {
     const { id } = await versionOf(subject, version);

@@ -86,7 +86,7 @@ export function Records({ details }) {
       html`<div class="row end">
         ${button("Look up a key", () => lookUp(details, write), { icon: "key" })}
         ${button("Export", records.length > 0 ? () => exportRecords(topic, records) : undefined, { icon: "download" })}
-        ${changeButton("Produce", () => write(), { kind: "primary", icon: "plus" })}
+        ${!details.view_of && changeButton("Produce", () => write(), { kind: "primary", icon: "plus" })}
       </div>`,
     ),
     html`<form class="flush record-search" key=${formKey} onSubmit=${submitted(search)}>

@@ -14,6 +14,7 @@ import { previewOf } from "../parts/preview.js";
 import { Settings } from "../parts/settings.js";
 import { Tiers } from "../parts/tiers.js";
 import { topicBadges } from "../parts/topics.js";
+import { ViewsOf, createView, viewCard } from "../parts/views.js";
 import { Records } from "./records.js";
 
 /** @typedef {import("../api.js").TopicDetails} TopicDetails */
@@ -38,7 +39,7 @@ export default function Topic({ topic, tab }) {
   const lagGaps = (own.missing ?? []).filter(({ parts }) => parts.includes("lag")).map((gap) => gap.message);
   const isTiered = own.settings?.["remote.storage.enable"]?.trim().toLowerCase() === "true";
   const part = () => {
-    if (tab === "partitions") return h(Partitions, { topic });
+    if (tab === "partitions") return h(Partitions, { topic, isView: Boolean(own.view_of) });
     if (tab === "consumers") return h(Consumers, { topic });
     if (tab !== "settings") return h(Records, { details: own });
     return h(Settings, {
@@ -58,13 +59,15 @@ export default function Topic({ topic, tab }) {
         topicBadges(own),
       ],
       actions: [
-        changeButton("Resize", () => resize(own)),
+        !own.view_of && !own.internal && !own.protected && changeButton("Create view", () => createView(topic)),
+        !own.view_of && changeButton("Resize", () => resize(own)),
         changeButton("Delete", () => remove(own), { icon: "trash" }),
       ],
     },
     outdated(details),
     own.resize_error && notice("bad", "The change of replicas has stopped", sentence(own.resize_error)),
     own.write_caching_note && notice("warn", "Writes wait for the disk", own.write_caching_note),
+    own.view_note && notice("warn", "This view serves nothing", sentence(own.view_note)),
     lagGaps.length > 0 && notice("warn", "The lag is not exact", lagGaps.join("; ")),
     stats([
       // The server counts offsets. Markers of transactions, aborted records and compacted ones have one too.
@@ -76,7 +79,8 @@ export default function Topic({ topic, tab }) {
       { label: "Lag", value: (lagGaps.length > 0 && own.lag != null ? "at least " : "") + count(own.lag) },
     ]),
     // A user who may not see the settings may still see the tiers.
-    (isTiered || !own.settings) && h(Tiers, { topic }),
+    !own.view_of && (isTiered || !own.settings) && h(Tiers, { topic }),
+    own.view_of ? viewCard(own) : h(ViewsOf, { topic }),
     tabs([
       ["Records", href`topics/${topic}`],
       ["Partitions", href`topics/${topic}/partitions`],
@@ -87,8 +91,8 @@ export default function Topic({ topic, tab }) {
   );
 }
 
-/** @param {{ topic: string }} props */
-function Partitions({ topic }) {
+/** @param {{ topic: string, isView: boolean }} props */
+function Partitions({ topic, isView }) {
   const partitions = usePages("GET /topics/{topic}/partitions", { topic }, REFRESH_MS);
   /** @param {import("../api.js").ReplicaView} replica */
   const place = ({ node, core, broker }) =>
@@ -118,7 +122,10 @@ function Partitions({ topic }) {
           { title: "Start offset", number: true, cell: ({ start_offset }) => mono(start_offset ?? count(null)) },
           { title: "End offset", number: true, cell: ({ end_offset }) => mono(end_offset ?? count(null)) },
           { title: "Local size", number: true, cell: ({ size_bytes }) => bytes(size_bytes) },
-          { title: "", cell: (partition) => changeButton("Trim", () => trim(topic, partition), { small: true }) },
+          {
+            title: "",
+            cell: (partition) => !isView && changeButton("Trim", () => trim(topic, partition), { small: true }),
+          },
         ],
       }),
     ),

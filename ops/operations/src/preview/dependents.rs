@@ -1,10 +1,12 @@
-//! Finds the queries, links and groups that use topics.
+//! Finds the views, queries, links and groups that use topics.
 
 use std::collections::BTreeSet;
 
 use streambus_client::blocking::{Client, LogRanges, RightQuery};
 use streambus_client::error::ClientError;
 use streambus_client::mirror::MirrorQuery;
+use streambus_client::partition::TopicPartition;
+use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, CLUSTER_NAME, ResourceType};
 use streambus_proto::recovery::is_query_state;
 use streambus_proto::tenant::{joined, split};
@@ -13,8 +15,8 @@ use streambus_streams::calls::{self, QuerySummary};
 
 use super::words::listed;
 use super::{Dependent, DependentKind, PATIENCE, Preview, internal};
-use crate::acls;
 use crate::groups::Group;
+use crate::{acls, partitions, views};
 
 /// The most groups that a preview asks about. Each costs two requests.
 const GROUPS_MAX: usize = 2_000;
@@ -28,8 +30,8 @@ pub(super) enum TopicFate {
 }
 
 impl Preview {
-    /// Adds who uses these topics: a service of the cluster, queries, links and groups. `lost` has
-    /// the offsets that go.
+    /// Adds who uses these topics: a service of the cluster, queries, links and groups, also through
+    /// views. `lost` has the offsets that go.
     pub(super) fn add_users_of(
         &mut self,
         client: &mut Client,
@@ -41,7 +43,10 @@ impl Preview {
             return;
         }
         self.losses.extend(internal::meanings(client, topics));
-        let topics: BTreeSet<&str> = topics.iter().copied().collect();
+        let views = self.add_views_of(client, topics, fate);
+        let lost = &with_views(lost, &views);
+        let mut topics: BTreeSet<&str> = topics.iter().copied().collect();
+        topics.extend(views.iter().map(|view| &*view.name));
         let of_tenants = topics.iter().any(|name| split(name).is_some());
         if of_tenants {
             self.unknown
@@ -57,6 +62,32 @@ impl Preview {
             found.extend(self.groups_of(client, &topics, lost));
         });
         self.add_dependents(found);
+    }
+
+    /// The views of these topics. It names those that are deleted with them.
+    fn add_views_of(
+        &mut self,
+        client: &mut Client,
+        topics: &[&str],
+        fate: TopicFate,
+    ) -> Vec<Topic> {
+        let views = self.known("views", views::of(client, topics));
+        let views = views.unwrap_or_default();
+        if fate == TopicFate::Shortened {
+            return views;
+        }
+        let mut ending: Vec<&str> = views.iter().map(|view| &*view.name).collect();
+        ending.retain(|name| !topics.contains(name));
+        if !ending.is_empty() {
+            let number = count(ending.len() as u64, "view");
+            let loss = format!("{number} will be deleted too: {}", listed(ending));
+            self.losses.push(loss);
+        }
+        if matches!(acls::sees_all(client, ResourceType::Topic), Ok(false)) {
+            self.unknown
+                .push("views that the user may not describe are not checked".to_owned());
+        }
+        views
     }
 
     /// The stored queries that the user may see.
@@ -159,6 +190,18 @@ impl Preview {
             .map(|group| use_by_group(group, topics, lost, is_counted));
         dependents.flatten().collect()
     }
+}
+
+/// A view loses the offsets that its base loses.
+fn with_views(lost: &LogRanges, views: &[Topic]) -> LogRanges {
+    let mut all = lost.clone();
+    for view in views {
+        for partition in partitions::all(view) {
+            let in_base = TopicPartition::new(view.stored_name(), partition.index);
+            all.extend(lost.get(&in_base).map(|range| (partition, range.clone())));
+        }
+    }
+    all
 }
 
 /// A group uses a topic if it has an offset there, or a member that reads it. `is_counted` says

@@ -30,12 +30,13 @@ pub(super) struct LostOffsets {
 }
 
 impl LostOffsets {
-    /// All offsets of topics that the client has just asked for.
+    /// All offsets of topics that the client has just asked for. A view has none of its own.
     pub(super) fn all_of<'a>(
         client: &mut Client,
         topics: impl IntoIterator<Item = &'a Topic>,
     ) -> LostOffsets {
-        let all: Vec<_> = topics.into_iter().flat_map(partitions::all).collect();
+        let stored = topics.into_iter().filter(|topic| !topic.is_view());
+        let all: Vec<_> = stored.flat_map(partitions::all).collect();
         LostOffsets::of(client, &all)
     }
 
@@ -78,6 +79,16 @@ impl Preview {
                 listed(&names)
             )),
         });
+        for view in topics
+            .iter()
+            .filter(|it| !names.contains(&it.stored_name()))
+        {
+            preview.notes.push(format!(
+                "{} is a view, so its records stay in {}",
+                view.name,
+                view.stored_name()
+            ));
+        }
         preview.add_users_of(client, &names, &lost.ranges, TopicFate::Deleted);
         Ok(preview)
     }

@@ -119,7 +119,7 @@ impl Preview {
         self.add_offset_expiry(client, &of_nodes)?;
         let sees_all = self.sees_all_topics(client);
         let is_hidden_loss = !sees_all && of_nodes.iter().any(Transition::may_delete_records);
-        let all = client.list_topics()?;
+        let all = topics::list_stored(client)?;
         let keys = [&cuts::SETTINGS[..], &[UNCLEAN_ELECTION]].concat();
         let sets = of_topics(client, &all, &keys)?;
         let of_topics = all.into_iter().filter_map(|topic| {

@@ -3,9 +3,12 @@
 use std::fmt;
 use std::ops::Range;
 
-use streambus_client::blocking::{Client, LogRanges, Offsets, RangeCursor};
+use streambus_client::blocking::{
+    Client, ConfigOwner, LogRanges, Offsets, RangeCursor, RightQuery,
+};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
+use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 
@@ -140,6 +143,42 @@ fn leads_up_to(earlier: &mut [i64], first_ms: i64) -> bool {
     let later_half = &earlier[earlier.len() / 2..];
     let ends = later_half.first().zip(later_half.last());
     ends.is_some_and(|(middle, last)| last - middle >= first_ms - last)
+}
+
+/// The log in which compaction may have left gaps in a partition. A view has gaps anyway, so only
+/// its base can tell. For a user who may not read the base, the base's policy decides.
+pub(super) fn log_with_gaps(
+    client: &mut Client,
+    partition: &TopicPartition,
+) -> Result<Option<TopicPartition>> {
+    let name = &*partition.topic;
+    let topic = client.router().topic(name);
+    let Some(base) = topic.and_then(|topic| topic.view_of.clone()) else {
+        return Ok(Some(partition.clone()));
+    };
+    let decision = client.check_right(RightQuery {
+        operation: AclOperation::Read,
+        resource_type: ResourceType::Topic,
+        name: &base,
+        is_quiet: true,
+        change: None,
+    })?;
+    if decision.is_allowed {
+        return Ok(Some(TopicPartition::new(base, partition.index)));
+    }
+    let (sets, _) = client
+        .gather_configs(ConfigOwner::Topic, &[name], None)?
+        .partial();
+    if sets
+        .get(name)
+        .is_some_and(|set| set.delete_retention_ms().is_none())
+    {
+        return Ok(None);
+    }
+    let why = format!(
+        "compaction may have removed records of the range, and view {name} does not show that"
+    );
+    Err(ErrorKind::Conflict.because(why).hinting(Hint::AllowDeleted))
 }
 
 /// The first of these offsets that has neither a record nor a marker.

@@ -11,6 +11,9 @@ pub struct TopicSummary {
     /// It differs between two topics that had the same name.
     id: String,
     internal: bool,
+    /// For a view, its base. A view has the partitions and replicas of its base, and the size 0.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    view_of: Option<String>,
     /// Whether a service of the cluster keeps it. ACLs for `*` or a prefix cannot change it.
     // Only a node knows which names can be protected, so this is null only in a command.
     #[schema(value_type = bool, required = true)]
@@ -44,6 +47,7 @@ impl TopicSummary {
             name: topic.name.to_string(),
             id: topic.id.to_string(),
             internal: topic.is_internal,
+            view_of: topic.view_of.as_deref().map(str::to_owned),
             protected: None,
             partitions: topic.partitions.len(),
             replication_factor: topic.replication_factor().unwrap_or(0),

@@ -75,14 +75,16 @@ impl ReplayTargets {
                     source.partitions.len(),
                 ),
             };
-            let existing = match topics::find(client, &name) {
+            let existing = match topics::find_stored(client, &name) {
                 Err(error) if error.kind == ErrorKind::NotFound => None,
                 found => Some(found?),
             };
             if let Some(found) = &existing {
                 // A tenant and an operator have different names for a topic. Old Kafka has no ids.
                 let is_it = |one: &Topic| {
-                    one.id == found.id && (one.id != TopicId::ZERO || one.name == found.name)
+                    let is_base = has_one_registry && one.view_of.as_ref() == Some(&found.name);
+                    is_base
+                        || one.id == found.id && (one.id != TopicId::ZERO || one.name == found.name)
                 };
                 if is_same_cluster && sources.iter().any(is_it) {
                     return Err(CliError::Refused(format!(
