@@ -205,7 +205,7 @@ impl Service {
         Ok(setting.and_then(|one| one.value).unwrap_or_default())
     }
 
-    /// The topic that stores the records of a user's topic: the base of a view, or the topic itself.
+    /// The topic that stores the records of a user's topic: its base, or itself.
     pub(crate) async fn base_of(&self, who: &Owner, topic: &str) -> Result<String> {
         let mut client = self.itself.connect_as(ALL_TENANTS_CLIENT, PATIENCE).await?;
         let found = crate::connector::find_topic(&mut client, &who.stored_name(topic)).await?;

@@ -260,10 +260,16 @@ impl Remarks {
         topic: &Topic,
         configs: &[ConfigEntry],
     ) -> Result<Remarks, CliError> {
+        if topic.is_view() {
+            return Ok(Remarks {
+                view_note: views::closed_note(client, topic),
+                ..Remarks::default()
+            });
+        }
         let views = views::of(client, &[&topic.name])?;
         Ok(Remarks {
             views: views.iter().map(|view| view.name.to_string()).collect(),
-            view_note: views::closed_note(client, topic),
+            view_note: None,
             write_caching_note: caching_note(client, topic, configs)?,
         })
     }

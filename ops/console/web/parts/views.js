@@ -34,12 +34,13 @@ export function viewCard({ name, view_of, settings }) {
   for (const [setting, label] of Object.entries(LABELS)) {
     if (settings?.[setting]) pairs.push([label, mono(settings[setting].replaceAll(",", ", "))]);
   }
+  // A first key would narrow a view that has only a header.
+  const hasKeys = Boolean(settings?.["view.keys"] || settings?.["view.key.prefixes"]);
   return card(
     {
       title: "View",
       about: "It shows some records of its base, at the same offsets. Its lag counts all offsets.",
-      // A first key would narrow a view that has only a header.
-      actions: (settings?.["view.keys"] || settings?.["view.key.prefixes"]) && changeButton("Change keys", () => changeKeys(name)),
+      actions: hasKeys && changeButton("Change keys", () => changeKeys(name)),
     },
     facts(pairs),
   );
@@ -71,8 +72,9 @@ export function createView(base) {
     ],
     action: "Create",
     submit: async ({ name, keys, prefixes }) => {
-      const given = Object.entries({ "view.of": base, "view.keys": listOf(keys), "view.key.prefixes": listOf(prefixes) });
-      const settings = Object.fromEntries(given.flatMap(([setting, value]) => (value ? [[setting, value]] : [])));
+      const filter = Object.entries({ "view.keys": listOf(keys), "view.key.prefixes": listOf(prefixes) });
+      const given = filter.flatMap(([setting, value]) => (value ? [[setting, value]] : []));
+      const settings = { "view.of": base, ...Object.fromEntries(given) };
       await api("POST /topics", {}, { name, settings });
       navigate(href`topics/${name}`);
       return `The view ${name} is created.`;

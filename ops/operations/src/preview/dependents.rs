@@ -30,8 +30,8 @@ pub(super) enum TopicFate {
 }
 
 impl Preview {
-    /// Adds who uses these topics: a service of the cluster, queries, links and groups, also through
-    /// views. `lost` has the offsets that go.
+    /// Adds who uses these topics: a service of the cluster, queries, links and groups, also
+    /// through views. `lost` has the offsets that go.
     pub(super) fn add_users_of(
         &mut self,
         client: &mut Client,

@@ -1,7 +1,7 @@
 //! Follows the source's views of the mirrored topics: new ones, their definitions, and deletions.
 //!
-//! A view grants access, as an ACL does. So the link deletes a copy whose original is gone, while it
-//! keeps the mirror of a deleted topic. A view follows until its base switches.
+//! A view grants access, as an ACL does. So the link deletes a copy whose original is gone, while
+//! it keeps the mirror of a deleted topic. A view follows until its base switches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
