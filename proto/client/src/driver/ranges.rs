@@ -12,6 +12,7 @@ use super::{AsyncClient, FetchBounds, FetchPosition, FetchedBatches};
 use crate::consumer::Isolation;
 use crate::error::ClientError;
 use crate::partition::TopicPartition;
+use crate::router::Topic;
 
 /// The records exist, so a fetch waits only for a new leader or for an open transaction.
 const BOUNDS: FetchBounds = FetchBounds {
@@ -100,7 +101,13 @@ impl AsyncClient {
             leader_epoch: None,
             offset,
         };
-        match self.fetch(&position, cursor.isolation, BOUNDS).await? {
+        let mut bounds = BOUNDS;
+        let topic = self.router.topic(&partition.topic);
+        if topic.is_some_and(Topic::is_view) {
+            // The broker would wait for a record that matches, although the range has only others.
+            bounds.wait_ms_max = 0;
+        }
+        match self.fetch(&position, cursor.isolation, bounds).await? {
             Some(fetched) if fetched.next_offset()? > offset => Ok(fetched),
             _ => Err(ClientError::refused(
                 partition.to_string(),
