@@ -21,6 +21,7 @@ mod tracing;
 #[path = "../../proto/client/examples/trading.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod trading;
+mod views;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::poll_fn;

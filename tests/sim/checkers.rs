@@ -15,6 +15,7 @@ pub mod owners;
 pub mod replicas;
 pub mod shares;
 pub mod transactions;
+pub mod views;
 pub mod watermarks;
 
 use crate::history::History;
@@ -76,6 +77,8 @@ pub enum Rule {
     PendingOffset,
     /// A reader that reads on skips nothing and goes back to nothing.
     ReadOn,
+    /// A view shows what a reader of its base keeps after filtering by itself.
+    View,
     /// The high watermark does not go back.
     HighWatermark,
     /// The last stable offset does not go back.

@@ -18,6 +18,7 @@ mod reader;
 mod replicas;
 mod share_member;
 mod transactional;
+mod views;
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -48,6 +49,7 @@ pub use producer::{ProducerPlan, ProducerTask};
 pub use reader::Reader;
 pub use share_member::{Acquired, PlainRecord, ShareMember, ShareReply};
 pub use transactional::{ToWrite, Transactional};
+pub use views::FetchTerms;
 
 use crate::history::Log;
 use link::Link;

@@ -44,7 +44,7 @@ pub(crate) const DRAWN: [(&str, &[Operation]); 9] = {
 
 /// The commands that follow from other work of a seed, or from its faults.
 #[cfg(test)]
-const CAUSED: [(&str, &[&str]); 12] = [
+const CAUSED: [(&str, &[&str]); 13] = [
     (
         "topics that come and go",
         &["CreateTopic", "DeleteTopic", "ForgetTopics", "Barrier"],
@@ -81,6 +81,7 @@ const CAUSED: [(&str, &[&str]); 12] = [
     ),
     ("caching", &["LoseCache", "ReportLogs", "ReportBuffer"]),
     ("majorities and broken links", &["SetSlack", "ReportLinks"]),
+    ("views whose keys change", &["CreateView", "AlterView"]),
     ("tiers", &["ChangeTierHeads", "ForgetTierFolder"]),
 ];
 

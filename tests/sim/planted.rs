@@ -5,10 +5,10 @@ use streambus_planted as planted;
 use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
-    FIRST_CLUSTER_SEED, caches_locally, compacts, decays, has_calm_detours, has_commits, has_crowd,
-    has_late_refill, has_members, has_race, has_share_group, has_streams_group, has_tiers,
-    has_transactions, has_two_disks, is_lean, is_mixed, may_restore, repeats, restores_one_of_two,
-    rewinds, strands,
+    FIRST_CLUSTER_SEED, caches_locally, compacts, decays, has_calm_detours, has_commits,
+    has_compacted_view, has_crowd, has_late_refill, has_members, has_race, has_share_group,
+    has_streams_group, has_tiers, has_transactions, has_two_disks, has_views, is_lean, is_mixed,
+    may_restore, repeats, restores_one_of_two, rewinds, strands,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -90,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 52] = [
+pub const BUGS: [Bug; 55] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -184,6 +184,18 @@ pub const BUGS: [Bug; 52] = [
     Bug {
         seeds: has_streams_group,
         ..bug("run-a-task-before-its-release", Rule::TwoOwners, 20)
+    },
+    Bug {
+        seeds: has_views,
+        ..bug("mark-one-offset-too-far", Rule::View, 10)
+    },
+    Bug {
+        seeds: |seed| has_views(seed) && has_transactions(seed),
+        ..bug("hide-the-markers-of-a-view", Rule::View, 20)
+    },
+    Bug {
+        seeds: has_compacted_view,
+        ..bug("filter-an-outdated-log", Rule::View, 20)
     },
 ];
 

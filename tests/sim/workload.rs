@@ -27,6 +27,7 @@ mod tiers;
 mod topics;
 mod transactions;
 mod upgrade;
+mod views;
 
 use std::cell::{Cell, RefCell};
 use std::net::IpAddr;
@@ -50,7 +51,7 @@ use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
     FaultKind, Mix, compaction_interval_ms, has_accounts, has_majority, has_race, has_share_group,
-    has_streams_group, has_tiers, is_mixed, rewinds, strands, upgrades_from,
+    has_streams_group, has_tiers, has_views, is_mixed, rewinds, strands, upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -290,6 +291,9 @@ async fn finish_own_work(scene: &Rc<Scene>) -> Vec<Breach> {
     if has_streams_group(seed) {
         breaches.extend(tasks::finish(scene).await);
     }
+    if has_views(seed) {
+        breaches.extend(views::finish(scene).await);
+    }
     breaches
 }
 
@@ -316,6 +320,9 @@ async fn create_topics(scene: &Rc<Scene>) -> Result<(), Breach> {
     if has_accounts(seed) {
         need(accounts::create(scene).await, "a topic")?;
     }
+    if has_views(seed) {
+        need(views::create(scene).await, "views")?;
+    }
     Ok(())
 }
 
@@ -337,6 +344,7 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     let mut tasks = begin(scene);
     tasks.extend(expiring);
     tasks.extend(accounts::begin(scene));
+    tasks.extend(views::begin(scene));
     accounts::await_late_refill(scene).await;
     tasks.extend(strands.then(|| stranding::begin(scene)));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));

@@ -22,12 +22,14 @@ const FETCH_BYTES_MAX: i32 = 1 << 20;
 const EMPTY_ANSWERS_MAX: u32 = 10;
 
 impl Client {
-    /// All topics, with the broker's own.
+    /// All topics that have replicas: also the broker's own, but no views.
     ///
     /// # Errors
     /// [`CallError`].
     pub async fn all_topics(&self) -> Result<Vec<Topic>, CallError> {
-        Ok(self.look_up_topics(None).await?.topics)
+        let mut topics = self.look_up_topics(None).await?.topics;
+        topics.retain(|topic| !topic.is_view());
+        Ok(topics)
     }
 
     /// Has a broker move its replicas of these partitions. Returns the code of each.

@@ -42,3 +42,4 @@ mod sweep;
 mod tiers;
 mod transactions;
 mod versions;
+mod views;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use streambus_client::partition::TopicPartition;
 use streambus_proto::error_code::ErrorCode;
-use streambus_proto::ids::{BrokerId, ProducerEpoch, ProducerId};
+use streambus_proto::ids::{BrokerId, Offset, ProducerEpoch, ProducerId};
 use streambus_proto::messages::alter_client_quotas_request::{EntityData, EntryData, OpData};
 use streambus_proto::messages::alter_tenant_request::TenantQuota;
 use streambus_proto::messages::create_topics_request::CreatableTopic;
@@ -25,7 +25,7 @@ use streambus_proto::records::{BatchBuilder, BatchView, Codec, NewRecord};
 use streambus_proto::wire::Records;
 use streambus_shards::sim::{Kill, Simulation, run};
 use streambus_shards::{now, sleep, spawn};
-use streambus_tests::client::{Client, ClientConfig};
+use streambus_tests::client::{Client, ClientConfig, FetchTerms};
 use streambus_tests::cluster::{CORE_PORT, NODE_PORT, Node, small_config};
 use streambus_tests::history::Recorder;
 
@@ -325,6 +325,40 @@ fn a_byte_rate_holds_wherever_the_load_goes() {
         }
         let ms = u64::try_from(began.elapsed().as_millis()).unwrap();
         assert_near("fetches", bytes * 1_000 / ms, 100_000);
+    });
+}
+
+#[test]
+fn a_reader_of_a_view_pays_for_what_is_scanned() {
+    with_tenant(async |tenancy| {
+        let client = tenancy.client();
+        for _ in 0..100 {
+            produce(&client, 0, &batch(4_000, None)).await.unwrap();
+        }
+        let filter = [("view.keys", "none")];
+        while client.create_view("mine", TOPIC, &filter).await.is_err() {
+            sleep(Duration::from_millis(100)).await;
+        }
+        tenancy.alter(false, &[("bytes_per_second", 100_000)]).await;
+        let view = TopicPartition::new("mine", 0);
+        let terms = FetchTerms::at_once(client.leader(&view).unwrap());
+        let from_the_start = [(view, Offset(0))];
+        let scan = async || {
+            let shown = client.fetch_at(&from_the_start, terms).await.unwrap();
+            assert!(shown[0].records.is_empty());
+            // Ten records take 4,000 bytes.
+            shown[0].next.0.unsigned_abs() * 400
+        };
+        for _ in 0..12 {
+            scan().await;
+        }
+        let began = now();
+        let mut bytes = 0;
+        while began.elapsed() < MEASURED {
+            bytes += scan().await;
+        }
+        let ms = u64::try_from(began.elapsed().as_millis()).unwrap();
+        assert_near("scans", bytes * 1_000 / ms, 100_000);
     });
 }
 

@@ -45,6 +45,19 @@ pub(crate) fn has_takeovers(seed: u64) -> bool {
     seed >= FIRST_TAKEOVER_SEED && mixes(seed, "takeovers", 50)
 }
 
+/// From this seed on, a topic may have views. Kept seeds are below it.
+pub const FIRST_VIEW_SEED: u64 = 19_000_000;
+
+/// Whether one has. Views need the newest version from the start.
+pub(crate) fn has_views(seed: u64) -> bool {
+    seed >= FIRST_VIEW_SEED && mixes(seed, "views", 80) && upgrades_from(seed).is_none()
+}
+
+/// Whether that topic is compacted. Only in these seeds do nodes consider compaction often.
+pub(crate) fn has_compacted_view(seed: u64) -> bool {
+    has_views(seed) && compacts(seed)
+}
+
 /// Whether a seed has a streams group. It needs the newest version from the start too.
 pub(crate) fn has_streams_group(seed: u64) -> bool {
     seed >= FIRST_RACE_SEED && mixes(seed, "streams", 40) && upgrades_from(seed).is_none()

@@ -5,12 +5,12 @@ use std::time::Duration;
 
 use streambus_shards::{now, sleep};
 
-use super::{Scene, accounts};
+use super::{Scene, accounts, views};
 use crate::checkers::{Breach, replicas};
 use crate::client::{CallError, Client};
 use crate::cluster::{CORE_PORT, DATA_DIR, NODE_PORT, SECOND_DIR};
 use crate::history::Log;
-use crate::swarm::has_majority;
+use crate::swarm::{has_compacted_view, has_majority};
 
 /// The resource of the settings that all brokers share.
 const CLUSTER: (i8, &str) = (4, "");
@@ -144,7 +144,8 @@ async fn compare(scene: &Scene, client: &Client) -> Result<(), Breach> {
             let has_accounts = &*topic.name == accounts::TOPIC;
             let is_compacted = scene.recorder.with(|history| history.is_compacted(log))
                 || topic.is_internal
-                || has_accounts;
+                || has_accounts
+                || (&*topic.name == views::BASE && has_compacted_view(scene.world.seed()));
             // Before cluster version 6, an old copy of a disk may bring keys back.
             if is_compacted && scene.recorder.with(|it| it.copy_of_last_run.is_none()) {
                 replicas::check_keys(log, &read).map_or(Ok(()), Err)?;
