@@ -100,9 +100,19 @@ impl Fetcher {
         fetch: &Rc<FetchWait>,
     ) -> TailEntry {
         let key = (item.key, item.isolation == Isolation::ReadCommitted);
-        let begin = || {
+        let tail = Rc::clone(self.views.tails.0.borrow_mut().entry(key).or_default());
+        let id = tail.next_id.replace(tail.next_id.get() + 1);
+        let wait = ViewWait {
+            fetch: Rc::clone(fetch),
+            filter: Arc::clone(&view.filter),
+            searched_end: Cell::new(item.seen),
+            bytes_left: Cell::new(item.bytes_max),
+            scan_bytes_left: Cell::new(view.scan_bytes_max),
+        };
+        tail.waits.borrow_mut().insert(id, Rc::new(wait));
+        if id == 0 {
             let search = TailSearch {
-                tail: Rc::default(),
+                tail: Rc::clone(&tail),
                 place: ScanPlace {
                     key: item.key,
                     version: hosted.version(item.key),
@@ -114,22 +124,8 @@ impl Fetcher {
                 results: SearchResults::default(),
                 round: Vec::new(),
             };
-            let tail = Rc::clone(&search.tail);
             spawn(self.clone().follow(key, search)).detach();
-            tail
-        };
-        let mut tails = self.views.tails.0.borrow_mut();
-        let tail = Rc::clone(tails.entry(key).or_insert_with(begin));
-        let id = tail.next_id.replace(tail.next_id.get() + 1);
-        let wait = ViewWait {
-            fetch: Rc::clone(fetch),
-            filter: Arc::clone(&view.filter),
-            searched_end: Cell::new(item.seen),
-            bytes_left: Cell::new(item.bytes_max),
-            scan_bytes_left: Cell::new(view.scan_bytes_max),
-        };
-        tail.waits.borrow_mut().insert(id, Rc::new(wait));
-        if item.seen < hosted.end(End::seen_by(item.isolation)) {
+        } else if item.seen < hosted.end(End::seen_by(item.isolation)) {
             tail.wake_task();
         }
         TailEntry { tail, id }
