@@ -10,7 +10,7 @@ use crate::json_schema::JsonSchema;
 use crate::protobuf::ProtobufSchema;
 use crate::references::check_total;
 use crate::{
-    DataError, Datum, DeclaredMembers, DefaultField, Dependency, FieldOutline, Framed,
+    DataError, DataType, Datum, DeclaredMembers, DefaultField, Dependency, FieldOutline, Framed,
     Incompatibility, Level, PathStep, Policy, SchemaError, framing,
 };
 
@@ -396,6 +396,20 @@ impl Schema {
             Model::Avro(schema) => Some((schema.fields()?, true)),
             Model::Json(_) => crate::fields::of_json_schema(self.text()),
             Model::Protobuf(schema) => Some((schema.fields()?, true)),
+        }
+    }
+
+    /// The type of what [`Schema::read`] gives. `message` is the full name of a Protobuf message,
+    /// or else the first is meant. Of a JSON Schema, it has only the plain fields at the top.
+    pub fn data_type(&self, message: Option<&str>) -> DataType {
+        match &self.0.model {
+            Model::Avro(schema) => schema.data_type(),
+            Model::Json(_) => self
+                .fields()
+                .map_or(DataType::Unknown, |it| DataType::of_json_fields(it.0)),
+            Model::Protobuf(schema) => {
+                schema.data_type(message.or(self.record_name()).unwrap_or_default())
+            }
         }
     }
 

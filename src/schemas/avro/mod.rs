@@ -3,6 +3,7 @@
 
 mod compare;
 mod connect;
+mod data_type;
 mod defaults;
 mod fields;
 mod input;

@@ -3,6 +3,7 @@
 
 mod builtin;
 mod compare;
+mod data_type;
 mod descriptor;
 mod imports;
 mod members;
