@@ -273,7 +273,8 @@ impl EndSearch {
         partition: &TopicPartition,
         rest: Range<Offset>,
     ) -> Result<Offset> {
-        let mut cursor = RangeCursor::new(partition.clone(), rest, Isolation::ReadUncommitted);
+        let cursor = RangeCursor::new(partition.clone(), rest, Isolation::ReadUncommitted);
+        let mut cursor = cursor.beginning_small();
         while !self.is_over()
             && let Some(fetched) = client.read_next(&mut cursor)?
         {

@@ -21,6 +21,7 @@ const BOUNDS: FetchBounds = FetchBounds {
     bytes_max: 4 << 20,
     partition_bytes_max: 4 << 20,
 };
+const SMALL_FETCH_BYTES: i32 = 64 << 10;
 
 /// What is left to read of a range. [`AsyncClient::read_next`] advances it.
 #[derive(Debug, Clone)]
@@ -31,6 +32,8 @@ pub struct RangeCursor {
     left: Range<Offset>,
     isolation: Isolation,
     follows_compaction: bool,
+    /// What the next fetch may bring. It doubles up to [`BOUNDS`].
+    fetch_bytes_max: i32,
 }
 
 impl RangeCursor {
@@ -42,6 +45,7 @@ impl RangeCursor {
             left: range,
             isolation,
             follows_compaction: false,
+            fetch_bytes_max: BOUNDS.bytes_max,
         }
     }
 
@@ -50,6 +54,14 @@ impl RangeCursor {
     #[must_use]
     pub fn following_compaction(mut self) -> Self {
         self.follows_compaction = true;
+        self
+    }
+
+    /// For a reader that may stop early. Its fetches begin small and double, so that it gets about
+    /// twice the bytes that it uses at most.
+    #[must_use]
+    pub fn beginning_small(mut self) -> Self {
+        self.fetch_bytes_max = SMALL_FETCH_BYTES;
         self
     }
 
@@ -77,6 +89,7 @@ impl AsyncClient {
         if cursor.follows_compaction && fetched.has_gaps() {
             cursor.left.end = cursor.left.end.max(fetched.end_at_least());
         }
+        cursor.fetch_bytes_max = BOUNDS.bytes_max.min(2 * cursor.fetch_bytes_max);
         fetched.wanted.end = cursor.left.end;
         cursor.left.start = fetched.next_offset()?;
         Ok(Some(fetched))
@@ -101,7 +114,10 @@ impl AsyncClient {
             leader_epoch: None,
             offset,
         };
-        let mut bounds = BOUNDS;
+        let mut bounds = FetchBounds {
+            partition_bytes_max: cursor.fetch_bytes_max,
+            ..BOUNDS
+        };
         let topic = self.router.topic(&partition.topic);
         if topic.is_some_and(Topic::is_view) {
             // The broker would wait for a record that matches, although the range has only others.
