@@ -7,6 +7,8 @@
 //! Each call does a bounded step of work, so that its caller can write the output and let other
 //! queries run. `work.rs` has the bounds.
 
+mod cells;
+mod column_types;
 mod describe;
 mod error;
 mod expr;
@@ -28,6 +30,7 @@ mod tests;
 mod values;
 mod work;
 
+pub use cells::{Cell, CellRows, Content};
 pub use error::{Halt, SqlError};
 pub use fit::SinkMismatch;
 pub use join_keys::AmbiguousKey;

@@ -2,8 +2,9 @@
 
 use std::cmp::Ordering;
 
-use streambus_schemas::{Schema, SchemaId};
+use streambus_schemas::{DataType, Schema, SchemaId};
 
+use crate::column_types::SourceTypes;
 use crate::plan::Plan;
 use crate::shape::RowShape;
 use crate::task::Mode;
@@ -35,6 +36,8 @@ pub struct Local {
     /// The next one is last. A stage's output is delivered before that stage goes on, so the
     /// buffers stay small.
     chores: Vec<Chore>,
+    /// If its rows keep their types.
+    sources: Option<SourceTypes>,
 }
 
 /// Work that a call has left. A task is a stage and a partition.
@@ -116,12 +119,31 @@ impl Local {
             records: 0,
             offset: 0,
             chores: Vec::new(),
+            sources: None,
             page: Page {
                 bytes_max: state_bytes_max,
                 shape: plan.0.describes.map(|_| RowShape::default()),
                 ..Page::default()
             },
         })
+    }
+
+    /// Makes its rows those of [`crate::CellRows`], and not JSON. `latest` has the latest schema of
+    /// each topic that has one.
+    ///
+    /// # Panics
+    /// After the first record, and if the plan [is a `DESCRIBE`](Plan::is_describe).
+    pub fn keep_types(&mut self, latest: &[(String, Schema)]) {
+        assert!(self.records == 0 && !self.plan.is_describe());
+        self.tasks.iter_mut().flatten().for_each(Task::write_cells);
+        self.sources = Some(SourceTypes::new(&self.plan, latest));
+    }
+
+    /// After [`Local::keep_types`], the columns and types that casts and schemas let it expect.
+    /// The first record of a topic may change them.
+    pub fn declared_columns(&self) -> Vec<(String, DataType)> {
+        let sources = self.sources.as_ref();
+        sources.map(SourceTypes::columns).unwrap_or_default()
     }
 
     /// As [`Task::add_schema`], for one topic. In another, the id may name another schema.
@@ -196,6 +218,12 @@ impl Local {
         }
         for stage in (0..self.tasks.len()).rev() {
             if reads(self, stage) {
+                if let Some(sources) = &mut self.sources
+                    && sources.wants_record(stage)
+                    && record.value.is_some()
+                {
+                    sources.see_record(stage, self.tasks[stage][partition].value_schema(record));
+                }
                 self.tasks[stage][partition].process(record, now_ms, &mut self.buffers[stage])?;
                 self.plan_delivery(stage);
             }

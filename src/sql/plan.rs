@@ -377,6 +377,23 @@ impl Plan {
         }
     }
 
+    /// Whether it describes a topic or a query.
+    pub fn is_describe(&self) -> bool {
+        self.0.describes.is_some()
+    }
+
+    /// The topics that it reads as the table of a look-up, or else those that it reads as rows.
+    pub fn topics_as(&self, is_table: bool) -> Vec<&str> {
+        let leads_to_table = |first| {
+            let next = |it: &&Stage| Some(&self.stages()[it.target()?]);
+            std::iter::successors(Some(first), next).any(|it| crate::task::feeds_table(self, it))
+        };
+        let stages = self.stages().iter();
+        let chosen = stages.filter(|it| leads_to_table(*it) == is_table);
+        let topics: BTreeSet<_> = chosen.filter_map(Stage::topic).collect();
+        topics.into_iter().collect()
+    }
+
     /// The topic of `DESCRIBE topic`.
     pub fn described_topic(&self) -> Option<&str> {
         self.stages()[0]

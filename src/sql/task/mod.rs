@@ -41,7 +41,7 @@ pub use output::{Destination, Emitted, Output};
 pub use probe::{Probe, RecordTimes};
 pub use source::TimeHold;
 pub use status::TaskStatus;
-use streambus_schemas::{Schema, SchemaId};
+use streambus_schemas::{Framed, Schema, SchemaId};
 pub use typed_row::TypedRow;
 
 use crate::plan::{Exit, Grouping, Operator, Plan, Stage};
@@ -212,6 +212,16 @@ impl Task {
     /// Makes each key that the query computes a [`TypedRow`], and not text.
     pub fn write_typed_keys(&mut self) {
         self.emitter.typed.keys = true;
+    }
+
+    /// Makes each value for the sink a row of [`crate::CellRows`].
+    pub(crate) fn write_cells(&mut self) {
+        self.emitter.typed.cells = true;
+    }
+
+    /// The schema of a record's value, if the task has needed it.
+    pub(crate) fn value_schema<'a>(&self, record: &Record<'a>) -> Option<(Framed<'a>, &Schema)> {
+        self.source.as_ref()?.decoder.schema_of(record, false)
     }
 
     /// With a hold, only the caller moves the time of a task that reads a topic.

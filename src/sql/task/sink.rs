@@ -18,6 +18,8 @@ use crate::work::{self, ROW_BYTES_MAX, check_row};
 pub(super) struct TypedOutput {
     pub(super) keys: bool,
     pub(super) values: bool,
+    /// Whether a value is a row of [`crate::CellRows`] instead.
+    pub(super) cells: bool,
 }
 
 pub(super) fn write(
@@ -58,16 +60,21 @@ pub(super) fn write(
             }
             whole => write_plain(&whole, value),
         },
+        None if typed.cells => {
+            codec::put_value(&Value::Null, value);
+            write_members::<true>(sink, row, true, value)?;
+            true
+        }
         None if typed.values => {
             let mut packed = Vec::new();
             codec::put_value(&Value::Null, &mut packed);
-            write_members::<true>(sink, row, &mut packed)?;
+            write_members::<true>(sink, row, false, &mut packed)?;
             codec::put_value(&Value::Struct(packed.into()), value);
             true
         }
         None => {
             value.push(b'{');
-            write_members::<false>(sink, row, value)?;
+            write_members::<false>(sink, row, true, value)?;
             value.push(b'}');
             true
         }
@@ -161,6 +168,7 @@ fn write_member<const IS_TYPED: bool>(name: &str, value: &Value<'_>, out: &mut V
 fn write_members<const IS_TYPED: bool>(
     sink: &Sink,
     row: &[Value<'_>],
+    keeps_json: bool,
     out: &mut Vec<u8>,
 ) -> Result<(), Failure> {
     let columns = &sink.columns;
@@ -195,10 +203,10 @@ fn write_members<const IS_TYPED: bool>(
                     return;
                 }
                 // JSON keeps its digits and its escapes as they are.
-                let value = if IS_TYPED {
-                    json::parse(value)
-                } else {
+                let value = if keeps_json {
                     Value::Json(value.into())
+                } else {
+                    json::parse(value)
                 };
                 write_member::<IS_TYPED>(renamed(name).as_deref().unwrap_or(name), &value, out);
             })?,
