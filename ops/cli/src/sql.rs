@@ -1,5 +1,7 @@
 //! `streambus query` and `streambus sql`.
 
+mod excerpt;
+mod export;
 mod prompt;
 mod query;
 mod rows;

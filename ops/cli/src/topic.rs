@@ -16,7 +16,7 @@ mod produce;
 mod replay;
 mod separator;
 mod settings;
-mod span;
+pub(crate) mod span;
 mod trim;
 
 use argh::{ArgsInfo, FromArgs};

@@ -2,11 +2,12 @@
 //! on their live tail. It stores nothing and joins no group.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
-use streambus_client::blocking::{Client, finish};
+use streambus_client::blocking::{Client, LogRanges, finish};
 use streambus_client::consumer::{ConsumeError, ConsumerConfig, Isolation, Reset, Start};
 use streambus_client::driver::{AsyncClient, AsyncConsumer, FetchBounds, OffsetSpec};
 use streambus_client::error::ClientError;
@@ -15,7 +16,8 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
-use streambus_sql::{Destination, Halt, Local, Output, Plan, Sighting, Step};
+use streambus_schemas::DataType;
+use streambus_sql::{CellRows, Destination, Halt, Local, Output, Plan, Sighting, Step};
 use streambus_telemetry::now_ms;
 use utoipa::ToSchema;
 
@@ -37,6 +39,9 @@ const COMMITS_WITHIN: Duration = Duration::from_secs(5);
 /// With this much output, a round ends.
 const OUTPUT_BYTES_MAX: usize = 1 << 20;
 const FETCH_BYTES_MAX: i32 = 8 << 20;
+/// What the first fetch of an excerpt takes from a partition. Later ones double it, so a short
+/// excerpt costs about twice its bytes at most.
+const EXCERPT_FETCH_BYTES: i32 = 64 << 10;
 const INBOX_BYTES_MAX: usize = 16 << 20;
 /// `DESCRIBE` reads this many of the last offsets of each partition.
 const DESCRIBED_OFFSETS: i64 = 1_000;
@@ -53,6 +58,18 @@ pub enum Extent {
     /// Both.
     StoredAndTail,
 }
+
+/// The part of its topics that a `SELECT` is limited to.
+#[derive(Clone)]
+pub struct Excerpt {
+    /// Other partitions are read whole. On a live tail, only the starts count.
+    pub offsets: LogRanges,
+    /// Selects among the records at these offsets.
+    pub takes: Arc<TimeTest>,
+}
+
+/// Whether a record of this topic with this timestamp counts.
+pub type TimeTest = dyn Fn(&str, i64) -> bool + Send + Sync;
 
 /// Records that gave no row, for one reason.
 #[derive(Debug, Clone, Serialize, ToSchema)]
@@ -72,6 +89,11 @@ pub struct Select {
     /// The next offset of each partition that is still read, and where to stop.
     open: BTreeMap<TopicPartition, (Offset, Option<Offset>)>,
     extent: Extent,
+    takes: Option<Arc<TimeTest>>,
+    /// What the next fetch may take from one partition.
+    partition_bytes_max: i32,
+    /// Whether its rows become one file, from which none can be taken back.
+    is_export: bool,
     output: Output,
     rejections: Vec<Rejection>,
     /// A line for each topic in which it stops at an open transaction.
@@ -106,12 +128,14 @@ impl Select {
         client: &mut Client,
         text: &str,
         extent: Extent,
+        excerpt: Option<&Excerpt>,
         state_bytes_max: usize,
     ) -> Result<Select> {
         finish(Box::pin(Select::open(
             client.as_async(),
             text,
             extent,
+            excerpt,
             state_bytes_max,
         )))
     }
@@ -120,6 +144,7 @@ impl Select {
         client: &mut AsyncClient,
         text: &str,
         extent: Extent,
+        excerpt: Option<&Excerpt>,
         state_bytes_max: usize,
     ) -> Result<Select> {
         let plan = streambus_sql::compile_once(text, now_ms())?;
@@ -136,14 +161,17 @@ impl Select {
             counts.push((&*topic.name, partition_count(topic)));
             let committed = Isolation::ReadCommitted;
             let ends = if extent == Extent::Stored && plan.described_topic().is_none() {
-                Box::pin(settled_ends(client, topic, deadline, &mut held_back)).await?
+                let settling = settled_ends(client, topic, excerpt, deadline, &mut held_back);
+                Box::pin(settling).await?
             } else {
                 offsets_of(client, topic, OffsetSpec::Latest, committed).await?
             };
             let firsts = offsets_of(client, topic, OffsetSpec::Earliest, committed).await?;
             for (place, partition) in partitions_of(topic).enumerate() {
-                let first = Offset(firsts[place]);
-                let end = Offset(ends[place]);
+                let wanted = excerpt.and_then(|it| it.offsets.get(&partition));
+                let first = wanted.map_or(Offset(firsts[place]), |it| it.start);
+                let end = wanted.map_or(ends[place], |it| it.end.0.min(ends[place]));
+                let end = Offset(end);
                 let range = match extent {
                     Extent::Stored if first >= end => continue,
                     Extent::Stored if plan.described_topic().is_some() => {
@@ -163,6 +191,12 @@ impl Select {
             plan,
             open,
             extent,
+            takes: excerpt.map(|it| Arc::clone(&it.takes)),
+            partition_bytes_max: match excerpt {
+                Some(_) => EXCERPT_FETCH_BYTES,
+                None => FetchBounds::default().partition_bytes_max,
+            },
+            is_export: false,
             output: Output::default(),
             rejections: Vec::new(),
             held_back,
@@ -256,6 +290,18 @@ impl Select {
         self.read
     }
 
+    /// How many offsets it has yet to fetch, unless it follows a live tail.
+    pub fn offsets_left(&self) -> u64 {
+        let ranges = self.open.values();
+        let left = ranges.filter_map(|(next, end)| u64::try_from(end.as_ref()?.0 - next.0).ok());
+        left.sum()
+    }
+
+    /// As [`Local::declared_columns`], during or after [`Select::export`].
+    pub fn declared_columns(&self) -> Vec<(String, DataType)> {
+        self.engine.declared_columns()
+    }
+
     /// Why rows are held back now.
     pub fn why(&self) -> Vec<String> {
         self.plan.explain(&self.engine.statuses())
@@ -301,15 +347,50 @@ impl Select {
         asker: &mut Client,
         take: &mut dyn FnMut(&Select, Vec<String>) -> bool,
     ) -> Result<bool> {
+        self.run_rounds(reader, asker, &mut |select| {
+            let rows = select.take_rows();
+            take(select, rows)
+        })
+    }
+
+    /// As [`Select::run`], with rows that keep their types. The text is no `DESCRIBE`.
+    ///
+    /// # Errors
+    /// As [`Select::run`].
+    pub fn export(
+        &mut self,
+        reader: &mut Client,
+        asker: &mut Client,
+        take: &mut dyn FnMut(&Select, CellRows) -> bool,
+    ) -> Result<bool> {
+        let mut latest = Vec::new();
+        for topic in self.plan.topics() {
+            let versions = finish(Box::pin(fetch_versions(asker.as_async(), topic, None)));
+            // A topic without schema ids needs no registry. With them, the first record fails.
+            let first = versions.unwrap_or_default().into_iter().next();
+            latest.extend(first.map(|(_, schema)| (topic.to_owned(), schema)));
+        }
+        self.engine.keep_types(&latest);
+        self.is_export = true;
+        self.run_rounds(reader, asker, &mut |select| {
+            let mut rows = CellRows::with_capacity(select.output.bytes());
+            select.drain_output(&mut |row| rows.push(row));
+            take(select, rows)
+        })
+    }
+
+    fn run_rounds(
+        &mut self,
+        reader: &mut Client,
+        asker: &mut Client,
+        after_round: &mut dyn FnMut(&mut Select) -> bool,
+    ) -> Result<bool> {
         self.inbox.keep_memory();
         let mut consumer = self.consumer(reader.as_async());
         loop {
-            let rows = finish(Box::pin(self.advance(
-                &mut consumer,
-                asker.as_async(),
-                COMMAND_SLICE,
-            )))?;
-            if !take(self, rows) || self.has_ended() {
+            let round = self.work(&mut consumer, asker.as_async(), COMMAND_SLICE);
+            finish(Box::pin(round))?;
+            if !after_round(self) || self.has_ended() {
                 return Ok(self.has_ended());
             }
         }
@@ -345,6 +426,16 @@ impl Select {
         asker: &mut AsyncClient,
         slice: Duration,
     ) -> Result<Vec<String>> {
+        self.work(consumer, asker, slice).await?;
+        Ok(self.take_rows())
+    }
+
+    async fn work(
+        &mut self,
+        consumer: &mut AsyncConsumer<'_>,
+        asker: &mut AsyncClient,
+        slice: Duration,
+    ) -> Result<()> {
         if self.needs_input() && !Box::pin(self.follow_writers(asker)).await? {
             self.fetch(consumer).await?;
             self.engine.forget_missing_schemas();
@@ -369,10 +460,17 @@ impl Select {
                     // The task may be on another thread now.
                     step = Step::begin();
                 }
+                (Err(Halt::StateFull { bytes_max, .. }), _) if self.is_export => {
+                    return Err(RefusalKind::Conflict.because(format!(
+                        "sorting, groups and joins need more than {bytes_max} bytes of memory; \
+                         raise --state-limit, export a shorter range, or leave ORDER BY to the \
+                         file's reader"
+                    )));
+                }
                 (Err(halt), _) => return Err(RefusalKind::Conflict.because(halt.to_string())),
             }
         }
-        Ok(self.take_rows())
+        Ok(())
     }
 
     /// Leaders answer at different times. A partition that was quiet may have got a record before
@@ -430,12 +528,18 @@ impl Select {
         consumer.set_bounds(FetchBounds {
             wait_ms_max: self.stuck_since.map_or(0, |_| TAIL_WAIT_MS),
             bytes_max: FETCH_BYTES_MAX,
+            partition_bytes_max: self.partition_bytes_max,
             ..FetchBounds::default()
         });
+        let usual = FetchBounds::default().partition_bytes_max;
+        self.partition_bytes_max = usual.min(2 * self.partition_bytes_max);
         let mut again = HashMap::new();
         let polled = Box::pin(consumer.poll(&mut |partition, _, record| {
             let end = self.open.get(partition).and_then(|(_, end)| *end);
-            if end.is_some_and(|end| record.offset >= end) {
+            let takes = self.takes.as_deref();
+            if end.is_some_and(|end| record.offset >= end)
+                || takes.is_some_and(|takes| !takes(&partition.topic, record.timestamp))
+            {
                 return;
             }
             if self.inbox.bytes() < INBOX_BYTES_MAX {
@@ -477,7 +581,7 @@ impl Select {
         Ok(())
     }
 
-    /// After a cut of its input, only a query without state goes on.
+    /// After a cut of its input, only a query without state goes on, and only if it is no export.
     fn check_poll(
         &self,
         consumer: &mut AsyncConsumer<'_>,
@@ -485,7 +589,7 @@ impl Select {
     ) -> Result<()> {
         let cuts = consumer.take_truncations();
         for cut in &cuts {
-            if self.plan.is_stateful() {
+            if self.plan.is_stateful() || self.is_export {
                 let why = format!("{cut}, and the result counts them; run the statement again");
                 return Err(RefusalKind::Conflict.because(why));
             }
@@ -505,17 +609,19 @@ impl Select {
 
     fn take_rows(&mut self) -> Vec<String> {
         let mut rows = Vec::new();
+        self.drain_output(&mut |row| rows.push(String::from_utf8_lossy(row).into_owned()));
+        rows
+    }
+
+    fn drain_output(&mut self, take_row: &mut impl FnMut(&[u8])) {
         for emitted in self.output.iter() {
             match (emitted.to, emitted.value) {
-                (Destination::Sink, Some(row)) => {
-                    rows.push(String::from_utf8_lossy(row).into_owned());
-                }
+                (Destination::Sink, Some(row)) => take_row(row),
                 (Destination::Side, Some(notice)) => count_rejection(&mut self.rejections, notice),
                 _ => {}
             }
         }
         self.output.clear();
-        rows
     }
 }
 
@@ -533,21 +639,29 @@ async fn readable_sources(client: &mut AsyncClient, plan: &Plan) -> Result<Vec<T
     Ok(topics)
 }
 
-/// The committed ends, once they have passed all records that the topic has now. If a transaction
-/// is still open at the deadline, `held_back` gets a line.
+/// The committed ends, once they have passed all records that the topic or its excerpt has now. If
+/// a transaction is still open at the deadline, `held_back` gets a line.
 async fn settled_ends(
     client: &mut AsyncClient,
     topic: &Topic,
+    excerpt: Option<&Excerpt>,
     deadline: Instant,
     held_back: &mut Vec<String>,
 ) -> Result<Vec<i64>> {
-    let written = offsets_of(
+    let mut written = offsets_of(
         client,
         topic,
         OffsetSpec::Latest,
         Isolation::ReadUncommitted,
     )
     .await?;
+    for (end, partition) in written.iter_mut().zip(partitions_of(topic)) {
+        match excerpt.and_then(|it| it.offsets.get(&partition)) {
+            Some(wanted) if wanted.is_empty() => *end = 0,
+            Some(wanted) => *end = wanted.end.0.min(*end),
+            None => {}
+        }
+    }
     loop {
         let ends = offsets_of(client, topic, OffsetSpec::Latest, Isolation::ReadCommitted).await?;
         let pairs = written.iter().zip(&ends);

@@ -196,7 +196,7 @@ struct DeleteQuery {
     bootstrap: String,
 }
 
-pub(super) fn is_end(text: &str) -> Result<bool, String> {
+fn is_end(text: &str) -> Result<bool, String> {
     match text {
         "start" | "end" => Ok(text == "end"),
         _ => Err("expected \"start\" or \"end\"".to_owned()),

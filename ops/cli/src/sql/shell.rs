@@ -4,20 +4,23 @@ use std::io::{IsTerminal, stdin};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
-use argh::{ArgsInfo, FromArgs};
+use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde::Serialize;
-use streambus_sql::split_statements;
+use streambus_operations::position::Position;
+use streambus_operations::range::RecordRange;
+use streambus_sql::{Plan, split_statements};
 use streambus_streams::select::{Extent, Select};
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::interrupt::stop_flag;
-use streambus_terminal::output::{count, plain};
-use streambus_terminal::{Format, output};
+use streambus_terminal::output::{self, count, plain};
 
+use super::excerpt::excerpt;
+use super::export::{ExportJob, Target};
 use super::prompt::{Keystrokes, Prompt};
-use super::query::is_end;
 use super::rows::RowTable;
 use super::{planned, print, read_sql, size, with_large_stack};
 use crate::connect::connect;
+use crate::time::Age;
 use crate::{CliError, json};
 
 /// After this time without a row, a person who follows a query learns why.
@@ -30,6 +33,7 @@ const HELP: &str = "End a SELECT with ; to run it. Ctrl-C stops it.
 /// Run a SELECT over topics, to their end or on their live tail. Without one, open a shell.
 #[derive(FromArgs, ArgsInfo)]
 #[argh(subcommand, name = "sql")]
+#[allow(clippy::struct_excessive_bools, reason = "each is a flag")]
 pub struct SqlCommand {
     /// the SELECT, or several with ; between them
     #[argh(positional)]
@@ -40,9 +44,21 @@ pub struct SqlCommand {
     /// keep reading new records until Ctrl-C or the LIMIT
     #[argh(switch, short = 'f')]
     follow: bool,
-    /// where --follow begins: start or end (default: end)
-    #[argh(option, from_str_fn(is_end))]
-    from: Option<bool>,
+    /// where to begin: start (the default), end (the default of --follow), an offset, -1h30m
+    /// (before now), 2026-12-18 or 2026-12-18T10:30 (UTC, or with a zone such as +0200), or another
+    /// position of `topic consume`
+    #[argh(option)]
+    from: Option<Position>,
+    /// stop before this position in each partition, or at its current end; written as --from
+    #[argh(option)]
+    until: Option<Position>,
+    /// with a time in --until, look for late records until the timestamps stay this far past it
+    /// (default: 1h)
+    #[argh(option)]
+    margin: Option<Age>,
+    /// read the rest if records of the range are deleted
+    #[argh(switch)]
+    allow_deleted: bool,
     /// print the plan, and run nothing
     #[argh(switch)]
     explain: bool,
@@ -52,12 +68,34 @@ pub struct SqlCommand {
     /// the most memory for groups, joins and sorting (default: 1GiB)
     #[argh(option, default = "1 << 30", from_str_fn(size))]
     state_limit: u64,
-    /// text, or json for one object a line
-    #[argh(option, default = "Format::Text")]
-    format: Format,
+    /// text, json for one object a line, or parquet for a file with typed columns
+    #[argh(option, default = "RowFormat::Text")]
+    format: RowFormat,
+    /// the file for --format parquet; an older one stays until the new one is whole (default:
+    /// standard output)
+    #[argh(option, short = 'o')]
+    output: Option<String>,
     /// any broker's address as HOST:PORT (default: 127.0.0.1:9092)
     #[argh(option, short = 'b', default = "local_broker()")]
     bootstrap: String,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum RowFormat {
+    Text,
+    Json,
+    Parquet,
+}
+
+impl FromArgValue for RowFormat {
+    fn from_arg_value(value: &str) -> Result<Self, String> {
+        match value {
+            "text" => Ok(RowFormat::Text),
+            "json" => Ok(RowFormat::Json),
+            "parquet" => Ok(RowFormat::Parquet),
+            _ => Err(r#"expected "text", "json" or "parquet""#.to_owned()),
+        }
+    }
 }
 
 #[derive(Serialize)]
@@ -71,9 +109,7 @@ impl SqlCommand {
     /// # Errors
     /// That of the first statement that fails. The shell prints errors and goes on.
     pub fn run(&self) -> Result<(), CliError> {
-        if self.from == Some(true) && !self.follow {
-            return Err(CliError::Refused("--from end needs --follow".to_owned()));
-        }
+        self.check_flags()?;
         let text = match (&self.text, &self.file) {
             (Some(_), Some(_)) => {
                 return Err(CliError::Refused(
@@ -86,16 +122,85 @@ impl SqlCommand {
             (None, None) => Some(read_sql("-")?),
         };
         let stop = stop_flag().map_err(CliError::Signals)?;
+        let is_export = self.format == RowFormat::Parquet && !self.explain;
+        let needs_one = || {
+            CliError::Refused("--format parquet needs one SELECT, as a file has one result".into())
+        };
         with_large_stack(|| {
             let Some(text) = text else {
+                if is_export {
+                    return Err(needs_one());
+                }
                 return self.shell(&stop);
             };
             let (mut statements, rest) = split_statements(&text);
             statements.extend((statements.is_empty() || !is_blank(rest)).then_some(rest));
+            if is_export {
+                let [only] = statements[..] else {
+                    return Err(needs_one());
+                };
+                return self.export(only, &stop);
+            }
             let mut all = statements
                 .into_iter()
                 .take_while(|_| !stop.load(Ordering::Relaxed));
             all.try_for_each(|statement| self.select(statement, self.follow, &stop))
+        })
+    }
+
+    fn check_flags(&self) -> Result<(), CliError> {
+        let is_parquet = self.format == RowFormat::Parquet;
+        let refusal = if self.from == Some(Position::Latest) && !self.follow {
+            "--from end needs --follow"
+        } else if self.follow && self.until.is_some() {
+            "give only one of --until and --follow"
+        } else if self.follow && is_parquet {
+            "--follow is refused with --format parquet: a file needs an end"
+        } else if self.output.is_some() && !is_parquet {
+            "--output needs --format parquet; redirect standard output for other formats"
+        } else {
+            return self.range().map(drop);
+        };
+        Err(CliError::Refused(refusal.to_owned()))
+    }
+
+    /// `None` if the flags cut no topic. A time before now counts from this call.
+    fn range(&self) -> Result<Option<RecordRange>, CliError> {
+        let from = self.from.as_ref().unwrap_or(&Position::Earliest);
+        let margin = self.margin.map(Age::duration);
+        let range = RecordRange::new(from, self.until.as_ref(), margin, self.allow_deleted)?;
+        let is_cut = self.until.is_some() || !matches!(from, Position::Earliest | Position::Latest);
+        Ok(is_cut.then_some(range))
+    }
+
+    fn state_bytes_max(&self) -> usize {
+        usize::try_from(self.state_limit).unwrap_or(usize::MAX)
+    }
+
+    fn export(&self, text: &str, stop: &AtomicBool) -> Result<(), CliError> {
+        let plan = planned(text)?;
+        if plan.is_describe() {
+            return Err(CliError::Refused(
+                "DESCRIBE prints text or JSON; leave out --format parquet".to_owned(),
+            ));
+        }
+        let target = Target::open(self.output.as_deref())?;
+        let mut asker = connect(&self.bootstrap)?;
+        let job = ExportJob {
+            text,
+            excerpt: excerpt(&mut asker, &plan, self.range()?)?,
+            state_bytes_max: self.state_bytes_max(),
+            allows_partial: self.allow_partial,
+            stop,
+        };
+        job.run(&mut connect(&self.bootstrap)?, &mut asker, target)
+    }
+
+    fn explain(&self, plan: &Plan) -> Result<(), CliError> {
+        let lines: Vec<String> = plan.describe().iter().map(|line| plain(line)).collect();
+        print(&match self.format {
+            RowFormat::Json => json::line(&ExplainedPlan { plan: lines }),
+            RowFormat::Text | RowFormat::Parquet => lines.join("\n") + "\n",
         })
     }
 
@@ -123,6 +228,7 @@ impl SqlCommand {
             match line.trim() {
                 "\\quit" | "\\q" => return Ok(()),
                 "quit" | "exit" | "quit;" | "exit;" if typed.is_empty() => return Ok(()),
+                "\\follow" if self.until.is_some() => eprintln!("--until rules out the live tail"),
                 "\\follow" => follows = !follows,
                 "\\topics" => outcomes.push(self.topics()),
                 word if word.starts_with('\\') || (word == "help" && typed.is_empty()) => {
@@ -158,21 +264,18 @@ impl SqlCommand {
     fn select(&self, text: &str, follows: bool, stop: &AtomicBool) -> Result<(), CliError> {
         let plan = planned(text)?;
         if self.explain {
-            let lines: Vec<String> = plan.describe().iter().map(|line| plain(line)).collect();
-            return print(&match self.format {
-                Format::Text => lines.join("\n") + "\n",
-                Format::Json => json::line(&ExplainedPlan { plan: lines }),
-            });
+            return self.explain(&plan);
         }
-        let extent = match (follows, self.from) {
+        let extent = match (follows, &self.from) {
             (false, _) => Extent::Stored,
-            (true, Some(false)) => Extent::StoredAndTail,
-            (true, _) => Extent::Tail,
+            (true, None | Some(Position::Latest)) => Extent::Tail,
+            (true, Some(_)) => Extent::StoredAndTail,
         };
         let mut reader = connect(&self.bootstrap)?;
         let mut asker = connect(&self.bootstrap)?;
-        let limit = usize::try_from(self.state_limit).unwrap_or(usize::MAX);
-        let mut select = Select::new(&mut asker, text, extent, limit)?;
+        let excerpt = excerpt(&mut asker, &plan, self.range()?)?;
+        let limit = self.state_bytes_max();
+        let mut select = Select::new(&mut asker, text, extent, excerpt.as_ref(), limit)?;
         if follows && !plan.topics().is_empty() {
             let topics = plain(&plan.topics().join(", "));
             eprintln!("following {topics}; Ctrl-C stops");
@@ -185,8 +288,8 @@ impl SqlCommand {
         let ran = select.run(&mut reader, &mut asker, &mut |select, rows| {
             if !rows.is_empty() {
                 printed = output::print(&match self.format {
-                    Format::Text => table.lines(&rows),
-                    Format::Json => rows.join("\n") + "\n",
+                    RowFormat::Json => rows.join("\n") + "\n",
+                    _ => table.lines(&rows),
                 });
                 (total, quiet_since) = (total + rows.len() as u64, Some(Instant::now()));
             }
@@ -218,7 +321,7 @@ impl SqlCommand {
     }
 
     fn conclude(&self, select: &Select, rows: u64) -> Result<(), CliError> {
-        if self.format == Format::Text {
+        if self.format == RowFormat::Text {
             let records = count(select.records_read(), "record");
             eprintln!("{} from {records}", count(rows, "row"));
         }
@@ -232,7 +335,7 @@ impl SqlCommand {
 }
 
 /// Says what may have made the result wrong.
-fn warn(select: &Select) {
+pub(super) fn warn(select: &Select) {
     for one in select.rejections() {
         let records = count(one.count, "record");
         let reason = plain(&one.reason);

@@ -64,7 +64,7 @@ pub(super) fn chosen_partitions(
 }
 
 /// The offset of each partition at the position of this flag. A number may be outside of it.
-pub(super) fn offsets_at(
+pub(crate) fn offsets_at(
     client: &mut Client,
     chosen: &[TopicPartition],
     position: &Position,

@@ -158,7 +158,14 @@ pub(super) async fn select(
         Delivery::AtOnce(_) => Extent::Stored,
         Delivery::InParts(extent) => extent,
     };
-    let mut select = Box::pin(Select::open(&mut asker, &job.sql, extent, STATE_BYTES_MAX)).await?;
+    let mut select = Box::pin(Select::open(
+        &mut asker,
+        &job.sql,
+        extent,
+        None,
+        STATE_BYTES_MAX,
+    ))
+    .await?;
     answer(node, ()).await?;
     let mut consumer = select.consumer(&mut reader);
     let mut kept = Vec::new();
