@@ -267,7 +267,7 @@ def ranges(desk: Desk, chance: random.Random) -> None:
     first, until = times[20_001], times[20_601]
     times[20_900], times[20_300], times[20_400] = first, first - 1, until + DAY_MS
     rows = [{"n": number, "symbol": chance.choice(["0700", "ACME", "B"]), "pad": "x" * 100} for number in range(40_000)]
-    desk.load("ticks", ({"value": json.dumps(row), "timestamp": at, "partition": row["n"] % 2}
+    desk.load("ticks", ({"key": row["symbol"], "value": json.dumps(row), "timestamp": at, "partition": row["n"] % 2}
                         for row, at in zip(rows, times, strict=True)), partitions=2)
     flags = [f"--from=timestamp:{first}", f"--until=timestamp:{until}"]
     wanted = [row for row, at in zip(rows, times, strict=True) if first <= at < until]
@@ -283,9 +283,13 @@ def ranges(desk: Desk, chance: random.Random) -> None:
     tail = desk.user.run("sql", "--format=json", "--follow", last, "SELECT n FROM ticks WHERE n > 30000 LIMIT 1")
     assert json.loads(tail) == {"n": 39_999}
 
+    desk.user.run("topic", "create", "bees", "--set", "view.of=ticks", "--set", "view.keys=B")
+    bees = [row for row in wanted if row["symbol"] == "B"]
+    check_rows(desk.export("SELECT * FROM bees ORDER BY _timestamp, n", *flags), bees)
+
     desk.load("names", [{"key": "B", "value": '{"name":"Bee"}', "timestamp": START_MS - 1}])
     join = "SELECT count(*) AS n FROM ticks t ASOF JOIN {} s ON t.symbol = s._key AND t._timestamp >= s._timestamp"
-    check_rows(desk.export(join.format("names"), *flags), [{"n": sum(row["symbol"] == "B" for row in wanted)}])
+    check_rows(desk.export(join.format("names"), *flags), [{"n": len(bees)}])
     desk.refuse("also looks ticks up", join.format("ticks"), *flags)
 
     # An open transaction holds back only the ranges that reach it.
