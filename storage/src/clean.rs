@@ -103,7 +103,7 @@ pub(crate) async fn for_each_key(
 ///
 /// Batches are stored as the producer sent them, and nothing checks the records on a topic without
 /// compaction. So the offsets must be checked before they are used.
-fn in_place<'a>(
+pub(crate) fn in_place<'a>(
     batch: &BatchView<'_>,
     records: RecordIter<'a>,
 ) -> impl Iterator<Item = Result<Record<'a>, RecordsError>> {

@@ -65,6 +65,7 @@ impl AdoptionRules {
 /// * 256 KiB for each table of a merge, and up to 2 MiB for its output. 32 bytes for each run of
 ///   the tables whose indexes are being merged: up to 22 MiB.
 /// * 48 MiB for keys and filters while a table with compacted partitions is written.
+/// * 5 MiB for the keys that searches have passed, and 64 MiB while one decompresses a batch.
 /// * 128 MiB for a cleaning. Few keys take next to nothing, and 30 million take 35 MiB.
 /// * 16 MiB on each core that are ready for the next commits, and what readers still use.
 ///

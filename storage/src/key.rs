@@ -1,12 +1,17 @@
-//! A hasher for maps of partitions.
+//! A hasher for maps whose keys are random: partitions, and hashes of record keys.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 use std::hash::{BuildHasherDefault, Hasher};
 
 use streambus_proto::partition::PartitionKey;
 
 /// A map by partition. Never iterate over it, because its order depends on the hasher.
 pub(crate) type PartitionMap<V> = HashMap<PartitionKey, V, BuildHasherDefault<KeyHasher>>;
+
+/// A map by a hash with a secret, so that clients can't choose keys that collide.
+pub(crate) type HashedMap<K, V> = HashMap<K, V, BuildHasherDefault<KeyHasher>>;
+/// A set of such hashes.
+pub(crate) type HashedSet<K> = HashSet<K, BuildHasherDefault<KeyHasher>>;
 
 /// A simple multiplicative hash. Topic ids are random, so a stronger one is not needed. It has no
 /// random seed, so that simulations can be repeated.
@@ -34,6 +39,10 @@ impl Hasher for KeyHasher {
         // 2^64 divided by the golden ratio, the usual odd constant of multiplicative hashing.
         let mixed = (self.state.rotate_left(5) ^ word).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         self.state = mixed ^ (mixed >> 32);
+    }
+
+    fn write_u128(&mut self, hash: u128) {
+        self.write_u64((hash >> 64) as u64);
     }
 
     fn write_usize(&mut self, word: usize) {

@@ -66,7 +66,7 @@ use streambus_shards::{Instant, Queue, Task, spawn_in};
 pub(crate) use self::catalog::read_catalog;
 use self::drops::DropWatches;
 pub(crate) use self::flush::write_manifest;
-pub use self::lookup::KeyHit;
+pub use self::lookup::{KeySearch, SearchScope};
 pub use self::open::{RecoveredPartition, Recovery};
 pub(crate) use self::open::{free_name, name_adopted};
 pub use self::producers::{ProducedBatch, ProducerReplay};
@@ -79,6 +79,7 @@ pub use self::times::TimestampHit;
 use crate::cache::BlockCache;
 use crate::error::{AppendError, StorageError};
 use crate::observer::LaneObserver;
+use crate::recent_keys::RecentKeys;
 use crate::stats::LaneStats;
 use crate::table::files::TableFiles;
 use crate::wal::files::WalFiles;
@@ -121,6 +122,9 @@ pub struct Lane {
     line: Rc<Line>,
     /// See [`Lane::decompressions`].
     decompressions: RefCell<Rc<Line>>,
+    /// The queue for searches of keys that decompress a batch.
+    key_decompressions: Rc<Line>,
+    recent_keys: RefCell<RecentKeys>,
     drop_watches: DropWatches,
     tasks: RefCell<Vec<Task<()>>>,
     cache: Rc<BlockCache>,
@@ -318,6 +322,7 @@ impl Lane {
     /// # Errors
     /// If the lane stops before this is durable.
     pub async fn drop_partition(&self, key: PartitionKey) -> Result<(), StorageError> {
+        self.state.borrow_mut().partitions.forget_keyed(key);
         if self.state.borrow().partition(key).is_none() {
             // A waiting call may be about to create it.
             self.drop_watches.dropped(key);

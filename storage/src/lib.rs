@@ -22,6 +22,7 @@
 //! | how a batch passes through a lane | `lane/state.rs`, and its parts: `lane/wal.rs`, `lane/memtables.rs`, `lane/tables.rs`, `lane/partitions.rs`, `lane/space.rs` |
 //! | reading and writing files | `lane/commit.rs` and `lane/prepare.rs` (WAL), `lane/keep.rs` (`flush.rs`, `adopt.rs`, `catalog.rs`, `erase.rs`, `collect.rs`, `reclaim.rs`, `mend.rs`, `clean.rs`, `indexes.rs`, `merge.rs`, `gather.rs`), `lane/delete.rs`, `lane/cut.rs`, `lane/scrub.rs`, `lane/read.rs`, `lane/sharing.rs` |
 //! | other decisions without I/O | `wal/buffer.rs`, `wal/replay.rs`, `wal/ring.rs`, `wal/load.rs`, `wal/placement.rs`, `retention.rs`, `merge.rs`, `scrub.rs` |
+//! | the newest records of keys | `lane/lookup.rs`, `key_scan.rs`, `recent_keys.rs` |
 //! | recovery after a restart | `lane/open.rs`, `wal/replay.rs` |
 //! | batches that are acknowledged before their commit | `lane/buffering.rs`, `wal/crash_buffer.rs` |
 //! | the commands for a lane that no broker uses | [`offline`] |
@@ -121,12 +122,12 @@
 //! A partition without batches may also have a part: it keeps the state of the producers of an
 //! empty log.
 //!
-//! Compacted partitions have filters for their keys. A segment is four index entries. For each key,
-//! the filter stores the key together with the number of its segment, as `probes` bits in one page.
-//! The page depends only on the key's hash, so reading one page shows which segments may contain
-//! the key. `table/filter.rs` explains the sizes, and `wal/record.rs` the nonce, which is the
-//! secret of the hash. Segments without a filter may contain any key. Versions 1 and 2 can also be
-//! read: 1 has no filters, and both have no notes.
+//! Compacted partitions have filters for their keys, and so have those that ask for a key index. A
+//! segment is four index entries. For each key, the filter stores the key together with the number
+//! of its segment, as `probes` bits in one page. The page depends only on the key's hash, so
+//! reading one page shows which segments may contain the key. `table/filter.rs` explains the sizes,
+//! and `wal/record.rs` the nonce, which is the secret of the hash. Segments without a filter may
+//! contain any key. Versions 1 and 2 can also be read: 1 has no filters, and both have no notes.
 //!
 //! # Adopted table, version 4: `table-<id>.tbl`
 //!
@@ -227,6 +228,7 @@ mod error;
 pub mod journal;
 mod key;
 mod key_hash;
+mod key_scan;
 mod lane;
 mod manifest;
 mod memtable;
@@ -235,6 +237,7 @@ mod names;
 mod observer;
 pub mod offline;
 mod partition;
+mod recent_keys;
 mod retention;
 mod salvage;
 #[cfg(test)]
@@ -248,9 +251,10 @@ pub use clean::CleanPolicy;
 pub use config::{AdoptionRules, LaneConfig, SyncMode};
 pub use damage::Damage;
 pub use error::{AppendError, StorageError};
+pub use key_scan::{KeyHit, SearchError, SearchLimits, SearchOwner};
 pub use lane::{
-    Batches, ColdRead, DamagedBlock, KeyHit, Lane, LaneConditions, LogVersion, ProducedBatch,
-    ProducerReplay, ReadPlan, RecoveredPartition, Recovery, TimestampHit,
+    Batches, ColdRead, DamagedBlock, KeySearch, Lane, LaneConditions, LogVersion, ProducedBatch,
+    ProducerReplay, ReadPlan, RecoveredPartition, Recovery, SearchScope, TimestampHit,
 };
 pub use observer::{CommitMeasurement, LaneObserver, ProducerBytes, SlowCommit, Snapshot};
 pub use retention::{Expiry, RetentionUnit};

@@ -92,6 +92,16 @@ impl MemLog {
         unflushed.flat_map(|segment| segment.batches.iter())
     }
 
+    /// Those of them that begin before `offset`, the newest first.
+    pub(crate) fn unflushed_before(&self, offset: Offset) -> impl Iterator<Item = &MemBatch> {
+        let unflushed = self.segments.range(self.flushed..).rev();
+        unflushed.flat_map(move |segment| {
+            let batches = &segment.batches;
+            let end = batches.partition_point(|batch| batch.base_offset < offset);
+            batches.range(..end).rev()
+        })
+    }
+
     /// For each memtable with batches that begin before `offset`, an upper bound of their
     /// timestamps.
     pub(crate) fn max_timestamps_before(&self, offset: Offset) -> impl Iterator<Item = i64> {

@@ -221,6 +221,8 @@ pub(crate) struct Partition {
     pub(crate) compactions: u32,
     /// How often the owner has said since then that it must not be cleaned.
     pub(crate) clean_withdrawals: u32,
+    /// How often the owner has said since then how far it may be cleaned.
+    pub(crate) clean_requests: u32,
     /// The bytes of the batches that were appended since then.
     pub(crate) appended_bytes: u64,
     /// Whether the owner's state of the producers may be too new, because the log was truncated and
@@ -242,7 +244,7 @@ pub(crate) struct Partition {
     /// The timestamp of the first batch when retention last read it. Not durable.
     pub(crate) oldest_ms: Option<i64>,
     /// Whether new tables get filters for the keys. Not durable: it is set if the tables have
-    /// filters, or when the owner has the partition cleaned.
+    /// filters, or when the owner has the partition cleaned or asks for a key index.
     pub(crate) keyed: bool,
     /// The time of the last append, in ms since 1970. It is the age of batches in memory without a
     /// timestamp.
@@ -272,6 +274,7 @@ impl Partition {
             truncations: 0,
             compactions: 0,
             clean_withdrawals: 0,
+            clean_requests: 0,
             appended_bytes: 0,
             producers_unseen: false,
             is_being_cut: false,

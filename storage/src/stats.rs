@@ -51,13 +51,13 @@ pub struct LaneStats {
     pub cache_hits: u64,
     /// Reads of tables that had to read the disk.
     pub cache_misses: u64,
-    /// Look-ups of the newest record of a key.
+    /// Look-ups of the newest records of keys.
     pub key_lookups: u64,
     /// Tables whose filters these look-ups checked.
     pub key_tables_asked: u64,
     /// Tables whose batches these look-ups read.
     pub key_tables_read: u64,
-    /// Of those, tables that did not contain the key.
+    /// Of those, tables that contained none of the keys.
     pub key_tables_read_in_vain: u64,
     /// The current memory of the cache.
     pub cache_bytes: u64,

@@ -16,7 +16,7 @@ const READER: &str = "src/broker/shard/reader.rs";
 const LANE_READS: [&str; 7] = [
     "ReadPlan",
     "ColdRead",
-    ".latest_by_key",
+    ".begin_key_search(",
     ".offset_for_timestamp(",
     ".offset_of_max_timestamp(",
     ".aborted_between(",

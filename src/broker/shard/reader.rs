@@ -4,6 +4,7 @@
 //! [`PartitionReader`]. Each caller decides how far it may read. Only this module knows where the
 //! records are.
 
+use std::ops::Range;
 use std::rc::Rc;
 use std::task::Poll;
 
@@ -14,8 +15,8 @@ use streambus_rules::partition::producers::Producers;
 use streambus_rules::tiers::ReaderId;
 use streambus_shards::{Instant, wall_ms};
 use streambus_storage::{
-    Batches, ColdRead, KeyHit, Lane, LogVersion, PartitionKey, ProducerReplay, ReadPlan,
-    StorageError, TimestampHit,
+    Batches, ColdRead, KeySearch, Lane, LogVersion, PartitionKey, ProducerReplay, ReadPlan,
+    SearchError, SearchLimits, SearchOwner, SearchScope, StorageError, TimestampHit,
 };
 
 use super::asks::ReadFrom;
@@ -59,6 +60,33 @@ pub(super) struct ReplicaVersion {
     local: Option<LogVersion>,
     /// The history in tiered storage, and the offset up to which it overrules the disk.
     tiered: Option<(u64, Offset)>,
+}
+
+/// Why a search for keys has no result.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum SearchFailure {
+    /// It has reached its limit of scanned bytes.
+    ScanLimit,
+    /// It has reached its limit of found bytes.
+    FoundLimit,
+    /// The records of the batch at this offset can't be read.
+    Undecodable(Offset),
+    /// Anything else, with the code for the client.
+    Code(ErrorCode),
+}
+
+impl From<SearchError> for SearchFailure {
+    fn from(failed: SearchError) -> SearchFailure {
+        match failed {
+            SearchError::ScanLimit => SearchFailure::ScanLimit,
+            SearchError::FoundLimit => SearchFailure::FoundLimit,
+            SearchError::LogChanged => SearchFailure::Code(ErrorCode::OffsetNotAvailable),
+            SearchError::Storage(StorageError::Undecodable { offset, .. }) => {
+                SearchFailure::Undecodable(offset)
+            }
+            SearchError::Storage(failed) => SearchFailure::Code(error::of_storage(&failed)),
+        }
+    }
 }
 
 type ReadResult = Result<Batches, StorageError>;
@@ -143,8 +171,7 @@ impl PartitionReader {
                 .flat_map(|it| records::Batches::new(it))
                 .flatten()
                 .any(|it| it.record_count() == 0),
-            Err(StorageError::Disk { source, .. }) => source.is_of_medium(),
-            Err(failed) => matches!(failed, StorageError::Corrupt { .. }),
+            Err(failed) => is_damage(failed),
         };
         if is_damaged {
             tier.distrust_the_disk();
@@ -182,17 +209,58 @@ impl PartitionReader {
         (is_stamped && batch.base_offset() == base).then(|| batch.max_timestamp())
     }
 
-    /// The newest record of a key before `until`, outside the `skipped` transactions.
-    pub(super) async fn find_key(
+    /// Begins a search for the newest committed records of keys. `offsets` must be those that a
+    /// `read_committed` consumer of `hosted` sees now.
+    pub(super) fn begin_key_search<O: SearchOwner>(
         &self,
-        key: &[u8],
-        until: Offset,
-        skipped: &[AbortedTransaction],
-    ) -> Result<Option<KeyHit>, ErrorCode> {
-        let search = self
-            .lane
-            .latest_by_key_except(self.key, key, until, skipped);
-        search_result(search.await)
+        hosted: &HostedPartition,
+        offsets: Range<Offset>,
+        limits: SearchLimits,
+        owner: O,
+    ) -> KeySearch<O> {
+        let tiered = self.tier_serving(offsets.start);
+        let partition = &hosted.partition;
+        let newest_aborted = partition.aborted_since_snapshot(offsets.start, offsets.end);
+        let scope = SearchScope {
+            partition: self.key,
+            trusted_from: tiered.map_or(offsets.start, |(_, end)| end),
+            newest_aborted: newest_aborted.copied().collect(),
+            offsets,
+        };
+        self.lane.begin_key_search(scope, limits, owner)
+    }
+
+    /// Runs that search for these keys, or for all. Waits for tiered storage until `deadline`.
+    pub(super) async fn find_keys<O: SearchOwner>(
+        &self,
+        search: &mut KeySearch<O>,
+        keys: Option<&[Box<[u8]>]>,
+        deadline: Instant,
+    ) -> Result<(), SearchFailure> {
+        let searched = search.search_lane(keys).await;
+        // Without tiered storage, only retention can have taken what is left.
+        let Some(tier) = &self.tier else {
+            return Ok(searched?);
+        };
+        // The store has the records that the disk has lost. The client's next attempt reads it.
+        let empty_batch = search.oldest_empty_batch();
+        let has_hole = empty_batch.is_some_and(|offset| offset < tier.head().end);
+        if has_hole || matches!(&searched, Err(SearchError::Storage(it)) if is_damage(it)) {
+            tier.distrust_the_disk();
+            searched?;
+            return Err(SearchFailure::Code(ErrorCode::OffsetNotAvailable));
+        }
+        searched?;
+        while let Some(offsets) = search.unsearched() {
+            let block = tier.last_block(offsets, deadline).await;
+            let Some(block) = block.map_err(SearchFailure::Code)? else {
+                break;
+            };
+            search
+                .search_older(block.start, &block.bytes, block.aborted)
+                .await?;
+        }
+        Ok(())
     }
 
     /// The first record before `until` with this timestamp or a later one. Waits for tiered storage
@@ -316,6 +384,14 @@ impl SlowRead {
     /// Reads for a follower that catches up: see [`ColdRead::for_replica`].
     pub(super) fn finish_for_replica(self) -> impl Future<Output = ReadResult> {
         self.0.for_replica().read()
+    }
+}
+
+/// Whether a read has failed because the disk has lost its bytes.
+fn is_damage(failed: &StorageError) -> bool {
+    match failed {
+        StorageError::Disk { source, .. } => source.is_of_medium(),
+        other => matches!(other, StorageError::Corrupt { .. }),
     }
 }
 

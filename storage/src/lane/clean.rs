@@ -78,6 +78,7 @@ impl Lane {
             return false;
         };
         partition.keyed = true;
+        partition.clean_requests = partition.clean_requests.wrapping_add(1);
         let request = CleanRequest {
             key,
             policy,

@@ -157,7 +157,7 @@ impl Lane {
 impl State {
     /// The oldest adjacent ranges of the partition that are enough for a large table. `None` if
     /// there are none. Compacted partitions are not gathered, because cleaning combines their
-    /// ranges.
+    /// ranges. Nor are those with a key index: the filters of a large table may not fit in memory.
     fn gathering(&self, key: PartitionKey) -> Option<GatherJob> {
         let partition = self.partition(key).filter(|known| !known.keyed)?;
         let large = self.config.gathered_table_bytes;

@@ -11,12 +11,32 @@ use streambus_shards::{Buf, yield_if_needed};
 
 use super::Lane;
 use crate::error::StorageError;
-use crate::partition::TableRange;
+use crate::partition::{Partition, TableRange};
 use crate::table::notes::decode_aborted;
 use crate::table::writer::TableWriter;
 
 /// The number of aborted transactions in one read: 32 KiB.
 const ABORTED_AT_ONCE: u32 = 1_024;
+
+/// Where a lane has the aborted transactions of a partition, in the order of their markers.
+#[derive(Debug, Default)]
+pub(super) struct AbortedSources {
+    ranges: Vec<TableRange>,
+    frozen: Vec<AbortedTransaction>,
+}
+
+impl AbortedSources {
+    /// The sources of the transactions with records from `from` on.
+    pub(super) fn of(partition: &Partition, from: Offset) -> AbortedSources {
+        let first = partition.ranges.partition_point(|range| range.end <= from);
+        let ranges = partition.ranges.iter().skip(first);
+        let frozen = partition.frozen.iter().flat_map(|notes| &notes.aborted);
+        AbortedSources {
+            ranges: ranges.filter(|range| range.has_aborted).cloned().collect(),
+            frozen: frozen.copied().collect(),
+        }
+    }
+}
 
 impl Lane {
     /// Ends the part of a partition in a new table. Its batches were copied from `sources`, which
@@ -77,29 +97,32 @@ impl Lane {
         from: Offset,
         to: Offset,
     ) -> Result<Vec<AbortedTransaction>, StorageError> {
-        let (from, ranges, frozen) = {
+        let (from, sources) = {
             let state = self.state.borrow();
             let partition = state.partition(key);
             let partition = partition.ok_or(StorageError::UnknownPartition(key))?;
             let from = from.max(partition.log_start);
-            let first = partition.ranges.partition_point(|range| range.end <= from);
-            let ranges = partition.ranges.iter().skip(first);
-            let ranges = ranges.filter(|range| range.has_aborted);
-            let frozen = partition.frozen.iter().flat_map(|notes| &notes.aborted);
-            (
-                from,
-                ranges.cloned().collect::<Vec<_>>(),
-                frozen.copied().collect::<Vec<_>>(),
-            )
+            (from, AbortedSources::of(partition, from))
         };
+        self.aborted_among(&sources, from, to).await
+    }
+
+    /// As [`Lane::aborted_between`], for the time at which `sources` were taken.
+    pub(super) async fn aborted_among(
+        &self,
+        sources: &AbortedSources,
+        from: Offset,
+        to: Offset,
+    ) -> Result<Vec<AbortedTransaction>, StorageError> {
         let mut found = Vec::new();
-        for range in ranges {
-            let read = self.aborted_in_range(&range, from, to, &mut found).await;
+        let first = sources.ranges.partition_point(|range| range.end <= from);
+        for range in sources.ranges.iter().skip(first) {
+            let read = self.aborted_in_range(range, from, to, &mut found).await;
             if read.inspect_err(|error| self.note_error(error))? {
                 return Ok(found);
             }
         }
-        add_aborted(frozen.into_iter(), from..to, &mut found);
+        add_aborted(sources.frozen.iter().copied(), from..to, &mut found);
         Ok(found)
     }
 

@@ -249,6 +249,8 @@ impl LaneOpener {
             writable_wake: Notify::new(),
             line: Rc::default(),
             decompressions: RefCell::default(),
+            key_decompressions: Rc::default(),
+            recent_keys: RefCell::default(),
             drop_watches: DropWatches::default(),
             tasks: RefCell::default(),
             table_files: self.table_files,

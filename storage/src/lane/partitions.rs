@@ -1,6 +1,6 @@
 //! The partitions of a lane, by key and by slot.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 
 use streambus_proto::partition::PartitionKey;
 
@@ -20,6 +20,8 @@ pub(super) struct Partitions {
     /// The slots of dropped partitions, each with the last memtable that may refer to it. In the
     /// order of these memtables.
     retired: VecDeque<(u64, usize)>,
+    /// The partitions that ask for key filters without compaction, even before they exist.
+    keyed: BTreeSet<PartitionKey>,
 }
 
 impl Partitions {
@@ -75,8 +77,9 @@ impl Partitions {
     ///
     /// # Panics
     /// If there is a partition with this key.
-    pub(super) fn insert(&mut self, partition: Partition) -> usize {
+    pub(super) fn insert(&mut self, mut partition: Partition) -> usize {
         let key = partition.key;
+        partition.keyed |= self.keyed.contains(&key);
         let slot = self.free.pop().unwrap_or(self.slots.len());
         if slot == self.slots.len() {
             self.slots.push(None);
@@ -87,6 +90,23 @@ impl Partitions {
         let known = self.by_key.insert(key, slot);
         assert!(known.is_none(), "partition {key} was there already");
         slot
+    }
+
+    /// Decides whether the new tables of a partition get key filters.
+    pub(super) fn set_keyed(&mut self, key: PartitionKey, keyed: bool) {
+        if keyed {
+            self.keyed.insert(key);
+        } else {
+            self.forget_keyed(key);
+        }
+        if let Some(partition) = self.get_mut(key) {
+            partition.keyed = keyed;
+        }
+    }
+
+    /// A later partition with this key begins without key filters.
+    pub(super) fn forget_keyed(&mut self, key: PartitionKey) {
+        self.keyed.remove(&key);
     }
 
     /// Removes a partition. `memtable` is the last one that may refer to its slot.

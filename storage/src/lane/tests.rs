@@ -30,6 +30,7 @@ mod erasing;
 mod histories;
 mod indexes;
 mod keeping;
+mod latest;
 mod lookup;
 mod mending;
 mod merging;

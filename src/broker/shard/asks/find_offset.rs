@@ -103,12 +103,15 @@ impl FindOffset {
 
     /// When a search that begins now stops waiting for tiered storage.
     fn search_deadline(&self, image: &CoreImage) -> Instant {
-        let default_wait = || {
-            let wait_ms = image.with(|image| image.settings().tiering.search_timeout_ms);
-            Duration::from_millis(wait_ms.unsigned_abs().min(u32::MAX.into()))
-        };
-        now() + self.wait.unwrap_or_else(default_wait)
+        self.wait
+            .map_or_else(|| tier_deadline(image), |wait| now() + wait)
     }
+}
+
+/// When a search that begins now stops waiting for tiered storage, by the node's setting.
+pub(super) fn tier_deadline(image: &CoreImage) -> Instant {
+    let wait_ms = image.with(|image| image.settings().tiering.search_timeout_ms);
+    now() + Duration::from_millis(wait_ms.unsigned_abs().min(u32::MAX.into()))
 }
 
 impl AboutPartition for FindOffset {

@@ -16,7 +16,7 @@ mod disk_rooms;
 mod dropping_topics;
 mod find_epoch_end;
 mod find_former_replicas;
-mod find_key;
+mod find_keys;
 mod find_offset;
 mod find_transactions;
 mod list_producers;
@@ -45,6 +45,7 @@ use streambus_shards::Traffic;
 use super::Shard;
 use super::quotas::messages::ExchangeQuotas;
 use super::remote_asks::{AboutMember, CutStep, WatchShares};
+pub use crate::reader::SearchFailure;
 pub use crate::views::{ViewCounts, ViewRead};
 pub use crate::waiters::{ChangedWatches, FetchEntry};
 pub use absorb::Absorb;
@@ -67,7 +68,7 @@ pub use disk_rooms::{DiskRoom, DiskRooms};
 pub use dropping_topics::DroppingTopics;
 pub use find_epoch_end::FindEpochEnd;
 pub use find_former_replicas::{FindFormerReplicas, FoundReplica};
-pub use find_key::FindKey;
+pub use find_keys::{FindKeys, FoundKeys, RecordKeys};
 pub use find_offset::{EARLIEST, FindOffset, FoundOffset, LATEST};
 pub use find_transactions::{DescribeTransaction, ListTransactions};
 pub use find_transactions::{describe_transaction, list_transactions};
@@ -179,7 +180,7 @@ asks! {
     ExchangeQuotas(Box<ExchangeQuotas>),
     FindEpochEnd(Vec<FindEpochEnd>),
     FindFormerReplicas(FindFormerReplicas),
-    FindKey(Vec<FindKey>),
+    FindKeys(Vec<FindKeys>),
     FindOffset(Vec<FindOffset>),
     AwaitStart(AwaitStart),
     ListProducers(Vec<ListProducers>),

@@ -17,7 +17,7 @@ use streambus_rules::partition::life::{ReplicaLife, ReplicaState};
 use streambus_rules::partition::producers::Producers;
 use streambus_settings::tiering::{DELETE_ON_DISABLE, is_on};
 use streambus_settings::topics::TopicSettings;
-use streambus_settings::{conditions, validation};
+use streambus_settings::{conditions, key_index, validation};
 use streambus_shards::{sleep, spawn, wall_ms, yield_if_needed};
 use streambus_storage::RecoveredPartition;
 use streambus_telemetry::{CoreMetrics, TopicMetrics};
@@ -50,6 +50,7 @@ struct TopicParts {
     figures: Arc<TopicMetrics>,
     settings: Rc<TopicSettings>,
     conditions: ConditionMode,
+    has_key_index: bool,
     is_internal: bool,
 }
 
@@ -278,6 +279,7 @@ impl Hosting {
             figures: self.metrics.topics.begin(topic.id, &topic.name),
             settings: self.image.with(|image| image.topic_settings(topic)),
             conditions: conditions::mode(&topic.configs),
+            has_key_index: key_index::is_on(&topic.configs),
             is_internal: topic.is_internal(),
         };
         let validation = validation::of_topic(&topic.name, &topic.configs).map(Rc::new);
@@ -479,6 +481,9 @@ impl Hosting {
         let mut hosted = RefMut::map(all, |all| all.entry(key).or_insert_with(new).as_mut());
         if hosted.settings.cleanup_policy.compact && !parts.settings.cleanup_policy.compact {
             hosted.lane.clean_no_more(key);
+        }
+        if !parts.settings.cleanup_policy.compact {
+            hosted.lane.set_key_index(key, parts.has_key_index);
         }
         hosted.settings = Rc::clone(&parts.settings);
         hosted.figures = Arc::clone(&parts.figures);

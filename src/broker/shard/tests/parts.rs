@@ -101,7 +101,23 @@ fn a_search_in_an_unwritten_partition_finds_nothing() {
         let key = led_partition(&shard);
         let reader = shard.partitions.get(key).unwrap().reader(key);
         let end = Offset(0);
-        assert!(matches!(reader.find_key(b"k", end, &[]).await, Ok(None)));
+        let question = crate::asks::FindKeys {
+            partition: key,
+            keys: None,
+            filter: None,
+            limits: streambus_storage::SearchLimits {
+                scanned_bytes_max: 0,
+                found_bytes_max: 0,
+                headers_max: 0,
+            },
+        };
+        let found = crate::asks::Question::answer(question, &shard)
+            .await
+            .unwrap();
+        assert_eq!(
+            (found.hits, found.end, found.leader_epoch),
+            (Ok(vec![]), end, None)
+        );
         let deadline = streambus_shards::now();
         assert!(matches!(reader.find_time(0, end, deadline).await, Ok(None)));
         assert!(matches!(

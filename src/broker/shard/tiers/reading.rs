@@ -9,7 +9,7 @@ use std::task::{Poll, ready};
 
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
-use streambus_proto::records::{self, AbortedTransaction};
+use streambus_proto::records::{self, AbortedTransaction, BatchHeader};
 use streambus_rules::tiers::{DownloadNeed, ReaderId};
 use streambus_shards::{Buf, Instant, yield_if_needed};
 use streambus_storage::{Batches, Lane, TimestampHit};
@@ -74,6 +74,14 @@ pub(super) struct LoadedBlock {
     download: PartKey,
     /// The offset after the records of that download.
     download_end: Offset,
+}
+
+/// The batches of a block, for a search that goes backward.
+pub(crate) struct BlockBatches {
+    /// The offset of the first one.
+    pub(crate) start: Offset,
+    pub(crate) bytes: Buf,
+    pub(crate) aborted: Vec<AbortedTransaction>,
 }
 
 /// The last search by timestamp that has found a record.
@@ -359,6 +367,52 @@ impl TieredLog {
             offsets.start = object.end;
         }
         None
+    }
+
+    /// The last block that has batches within `offsets`. `None` if these are deleted.
+    pub(crate) async fn last_block(
+        self: &Rc<Self>,
+        offsets: Range<Offset>,
+        deadline: Instant,
+    ) -> Result<Option<BlockBatches>, ErrorCode> {
+        let mut from = Offset(offsets.end.0 - 1);
+        let mut last = None;
+        loop {
+            let head = self.head();
+            let start = offsets.start.max(head.start);
+            if head.is_empty() || offsets.end <= start {
+                return Ok(None);
+            }
+            from = from.max(start);
+            let poll = || {
+                let manifest = ready!(self.poll_manifest(Offset(offsets.end.0 - 1)))?;
+                let requester = Requester::waiting(SEARCHES);
+                self.poll_block(&manifest, from..offsets.end, ANY_TIME, requester)
+            };
+            let found = self.until_ready(Some(deadline), poll).await?;
+            let found = found.and_then(|found| {
+                self.release_block(SEARCHES, &found);
+                let first = BatchHeader::read(&found.bytes)?.base_offset;
+                (first < offsets.end).then_some((first, found))
+            });
+            // Usually the first block is the result. But an earlier compaction may have left a
+            // gap. The search then steps back twice as far each time, and goes forward from there.
+            if let Some((first, found)) = found {
+                from = found.block.end;
+                last = Some(BlockBatches {
+                    start: first,
+                    aborted: found.index.aborted_within(first..from).collect(),
+                    bytes: found.bytes,
+                });
+                if from >= offsets.end {
+                    return Ok(last);
+                }
+            } else if last.is_some() || from == start {
+                return Ok(last);
+            } else {
+                from = Offset(from.0 - (offsets.end.0 - from.0));
+            }
+        }
     }
 
     /// The first record within `offsets` that has a timestamp of `time_ms` or later.

@@ -97,7 +97,7 @@ fn the_newest_record_is_found_wherever_it_lies() {
         assert_eq!(latest(&lane, "a", Offset(9_999)).await, None);
         assert_eq!(latest(&lane, "b", Offset(9_999)).await, Some((2, None)));
         let unknown = lane.latest_by_key(key(7), b"a", Offset(1)).await;
-        assert!(matches!(unknown, Err(StorageError::UnknownPartition(_))));
+        assert_eq!(unknown.unwrap(), None);
         lane.close().await.unwrap();
     })
     .unwrap();
