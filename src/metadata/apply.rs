@@ -68,6 +68,7 @@ pub fn apply_within(
     // Any command may touch topics or replicas, so these rules apply to every command.
     super::tenant_limits::enforce(image, &changes, file)?;
     super::restore_holds::enforce(image, &changes)?;
+    super::key_index::enforce(image, &changes)?;
     safe_defaults::follow_topics(image, &mut changes, file);
     tier_folders::follow_topics(image, &mut changes, file)?;
     core_moves::end_with_replicas(image, &mut changes);

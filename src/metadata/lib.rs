@@ -31,6 +31,7 @@ pub mod derived;
 mod difference;
 mod eligible;
 mod image;
+mod key_index;
 mod majority;
 mod members;
 mod node;

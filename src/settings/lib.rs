@@ -32,6 +32,7 @@ pub mod groups;
 pub mod import;
 pub mod java;
 mod kafka;
+pub mod key_index;
 pub mod layers;
 pub mod limits;
 pub mod memory;

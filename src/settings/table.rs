@@ -22,8 +22,8 @@ use crate::tracing::{ProfilingConfig, TracingConfig};
 use crate::transactions::TransactionsConfig;
 use crate::value::suggestion;
 use crate::{
-    Effect, Scope, Setting, SettingError, caching, conditions, kafka, quorum, restore_hold, shares,
-    validation, views,
+    Effect, Scope, Setting, SettingError, caching, conditions, kafka, key_index, quorum,
+    restore_hold, shares, validation, views,
 };
 
 /// The tables. Rows are shown in this order in `streambus.toml`.
@@ -56,6 +56,7 @@ const TABLES: &[&[Setting]] = &[
     validation::SETTINGS,
     caching::SETTINGS,
     conditions::SETTINGS,
+    key_index::SETTINGS,
     quorum::SETTINGS,
     restore_hold::SETTINGS,
     tiering::SETTINGS,
@@ -164,6 +165,7 @@ pub fn of_topic(own: &ConfigMap) -> impl Iterator<Item = &'static Setting> {
             || [
                 APPEND_CONDITIONS,
                 caching::WRITE_CACHING,
+                key_index::KEY_INDEX,
                 quorum::COMMIT_QUORUM,
                 restore_hold::RESTORE_HOLD,
                 crate::tiering::CONFLICT_WINNER,

@@ -39,8 +39,8 @@ use super::{
 macro_rules! metered {
     (Reads $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
         $call.payments().earlier_fetches_paid().await;
-        let response = $handler(&$call, &$request).await?;
-        $call.payments().pay_fetch(keys::record_bytes(&response));
+        let (response, read_bytes) = $handler(&$call, &$request).await?;
+        $call.payments().pay_fetch(read_bytes);
         response
     }};
     (Writes $handler:path, $call:ident, $request:ident, $reply_to:ident) => {{
@@ -199,6 +199,7 @@ pub(crate) const TABLE: &[Row] = table! {
     CatchUp                      0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn registry::catch_up;
     AuthorizeSubjects            0-0   NAMED    Request [Login]                       NoTopic InTurn registry::authorize_subjects;
     LogSubjectChange             0-0   STRUCTS  Request [Login]                       NoTopic InTurn registry::log_subject_change;
+    FetchLatest                  0-0   PLACE    Reads   [Resources]                   Filters InTurn keys::fetch_latest;
     DescribeTenants              0-0   STRUCTS  Request [Cluster(Describe)]           NoTopic InTurn super::tenants::describe_tenants;
     AlterTenant                  0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::tenants::alter_tenant;
     DeleteTenant                 0-0   STRUCTS  Request [Cluster(Alter)]              NoTopic InTurn super::tenants::delete_tenant;

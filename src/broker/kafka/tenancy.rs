@@ -87,6 +87,7 @@ pub(crate) fn is_open_to_tenants(api: ApiKey) -> bool {
             | A::DescribeProducers
             | A::DescribeTiers
             | A::LookupKey
+            | A::FetchLatest
             | A::TakeCut
             | A::FindCoordinator
             | A::JoinGroup

@@ -72,6 +72,7 @@ fn no_request_reaches_a_denied_topic() {
             ShareFetchRequest 2 { group_id: Some("g".into()), member_id: Some("m".into()), topics: entry!(share_fetch_request::FetchTopic { topic_id: topic_id(SECRET), partitions: one(|_| ()) }) }
             AlterConfigsRequest 2 { resources: entry!(alter_configs_request::AlterConfigsResource { resource_type: 32, resource_name: "g".into(), configs: entry!(alter_configs_request::AlterableConfig { name: "errors.deadletterqueue.topic.name".into(), value: Some(name()) }) }) }
             TakeCutRequest 0 { topics: vec![name()].into() }
+            FetchLatestRequest 0 { topic: name() }
             AppendAtRequest 0 { topic_id: topic_id(SECRET) }
             DeleteTopicsRequest 5 { topic_names: vec![name()].into() }
             CreatePartitionsRequest 3 { topics: entry!(create_partitions_request::CreatePartitionsTopic { name: name() }) }

@@ -26,7 +26,7 @@ const OPEN: &str = "Produce Fetch ListOffsets Metadata OffsetCommit OffsetFetch 
     ShareGroupHeartbeat ShareGroupDescribe ShareFetch ShareAcknowledge DescribeShareGroupOffsets \
     AlterShareGroupOffsets DeleteShareGroupOffsets ExportShareProgress ImportShareProgress \
     DescribeTiers StreamsGroupHeartbeat StreamsGroupDescribe GetTelemetrySubscriptions \
-    PushTelemetry DescribeClients TakeCut";
+    PushTelemetry DescribeClients TakeCut FetchLatest";
 
 /// Gives a tenant one of everything by this name, and one by a name that no request has.
 pub(super) fn furnish(client: &mut Client, known: &str) {
