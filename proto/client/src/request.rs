@@ -116,6 +116,7 @@ requests! {
     DeleteShareGroupOffsets: DeleteShareGroupOffsetsRequest<'_> => DeleteShareGroupOffsetsResponse<'f>;
     ExportShareProgress: ExportShareProgressRequest<'_> => ExportShareProgressResponse<'f>;
     ImportShareProgress: ImportShareProgressRequest<'_> => ImportShareProgressResponse<'f>;
+    FetchLatest: FetchLatestRequest<'_> => FetchLatestResponse<'f>;
     LookupKey: LookupKeyRequest<'_> => LookupKeyResponse<'f>;
     AskService: AskServiceRequest<'_> => AskServiceResponse<'f>;
     CheckLogin: CheckLoginRequest<'_> => CheckLoginResponse<'f>;

@@ -164,6 +164,9 @@ impl Cluster {
                 reading.place(partition, Err(*start));
             }
         }
+        for (partition, bookmark) in &options.bookmarks {
+            reading.place(partition, Ok(bookmark.clone()));
+        }
         let hub = Arc::new(ConsumerHub {
             network,
             ahead_bytes_max: options.ahead_bytes_max.max(1),

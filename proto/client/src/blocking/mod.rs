@@ -61,10 +61,10 @@ pub use crate::driver::{
 pub use crate::driver::{
     CommittedOffset, ConfigOwner, ConfigSet, CreatedTopic, Cut, CutEnd, CutTopic, EpochEnds,
     EpochQuery, FetchOutcome, FetchPosition, FetchedBatches, GroupPosition, GroupPositions,
-    HealthProblem, KeyRecord, LogRanges, Offsets, QuotaEntity, QuotaUse, QuotaValues, RangeCursor,
-    RightDecision, RightQuery, SharePosition, SharePositions, ShareTopic, ShareTopics,
-    StoredCredential, TenantChange, TenantDescription, TenantUse, TierState, TierStatus,
-    TierStatuses,
+    HealthProblem, KeyRecord, LatestQuery, LatestRecords, LogRanges, Offsets, QuotaEntity,
+    QuotaUse, QuotaValues, RangeCursor, RightDecision, RightQuery, SharePosition, SharePositions,
+    ShareTopic, ShareTopics, StoredCredential, TenantChange, TenantDescription, TenantUse,
+    TierState, TierStatus, TierStatuses,
 };
 pub use consumers::{BlockingConsumer, GroupConsumer};
 pub use producers::{BlockingProducer, TransactionalProducer};
@@ -360,6 +360,7 @@ impl Client {
         wait fn lookup_key(
             topic: &str, partitions: &[i32], key: &[u8]
         ) -> Result<Option<KeyRecord>, ClientError>;
+        wait fn latest(query: &LatestQuery) -> Result<LatestRecords, ClientError>;
         wait fn gather_sizes(
             partitions: &[TopicPartition]
         ) -> Gathered<BTreeMap<TopicPartition, i64>>;

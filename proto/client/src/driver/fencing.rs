@@ -42,6 +42,7 @@ pub(super) fn may_be_abandoned(key: ApiKey) -> bool {
             | ApiKey::DescribeTransactions
             | ApiKey::TakeCut
             | ApiKey::Fetch
+            | ApiKey::FetchLatest
             | ApiKey::OffsetForLeaderEpoch
             | ApiKey::OffsetCommit
             | ApiKey::LeaveGroup

@@ -1,4 +1,4 @@
-//! The latest record of a key in a compacted topic. Only StreamBus serves this.
+//! The latest record of one key in a topic with a key index. Only StreamBus serves this.
 
 use std::borrow::Cow;
 

@@ -31,6 +31,7 @@ mod health;
 #[cfg(feature = "tokio-transports")]
 mod in_process;
 mod keys;
+mod latest;
 pub(crate) mod leaders;
 pub(crate) mod link;
 mod listings;
@@ -81,6 +82,7 @@ pub use group_consumer::{AsyncGroupConsumer, RebalanceListener};
 pub use groups::{CommittedOffset, GroupDescription, GroupMember, ListedGroup};
 pub use health::HealthProblem;
 pub use keys::KeyRecord;
+pub use latest::{LatestQuery, LatestRecords};
 pub use node_disks::{NodeDisk, ReplicaWeight};
 pub use offsets::{ListedOffset, LogRanges, OffsetSpec, Offsets};
 pub use positions::{GroupPosition, GroupPositions};

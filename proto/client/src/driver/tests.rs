@@ -55,7 +55,7 @@ const _: fn() = || {
         gather_offsets(_ _) end_offset(_ _) end_offsets(_ _) start_offsets(_) log_range(_ _)
         log_ranges(_ _) log_ranges_at(_ _ _) epoch_ends_at(_ _) fetch_from(_ _ _ _) fetch(_ _ _)
         read_next(_) lookup_key(_ _ _) gather_sizes(_) gather_configs(_ _ _) inherited_configs(_)
-        alter_configs_of(_ _ _ _) add_topic(_ _) ensure_topic(_)
+        alter_configs_of(_ _ _ _) add_topic(_ _) ensure_topic(_) latest(_)
         describe_topics(_) update_feature(_ _ _) catch_up() check_right(_)
         append_at(_ _ _ _) export_credentials() import_credentials(_ _) describe_tenants(_)
         alter_tenant(_ _ _ _) delete_tenant(_ _ _) cluster_version() mirror_bytes_max()

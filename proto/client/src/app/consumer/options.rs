@@ -1,9 +1,10 @@
 //! What a consumer reads, and how.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
-use crate::consumer::{ConsumerConfig, Isolation, Start};
-use crate::driver::FetchBounds;
+use crate::consumer::{Bookmark, ConsumerConfig, Isolation, Reset, Start};
+use crate::driver::{FetchBounds, LatestRecords};
 use crate::member::{MemberConfig, Subscription};
 use crate::partition::TopicPartition;
 
@@ -19,6 +20,8 @@ pub(super) enum Source {
 #[derive(Debug, Clone)]
 pub struct ConsumerOptions {
     pub(super) source: Source,
+    /// These win over the starts of `source`.
+    pub(super) bookmarks: BTreeMap<TopicPartition, Bookmark>,
     /// Where to begin in a partition without a committed offset. The default is its first record.
     pub start: Start,
     /// The isolation and the reset. The default reads only committed transactions.
@@ -63,9 +66,24 @@ impl ConsumerOptions {
         ConsumerOptions::of(Source::Partitions(starts.into_iter().collect()))
     }
 
+    /// Reads all that comes after these latest records, without a group. That includes other keys,
+    /// unless the topic is a view. If records are lost before they are read, the consumer fails.
+    pub fn after(latest: &LatestRecords) -> ConsumerOptions {
+        let starts = latest.bookmarks.iter();
+        let starts = starts.map(|(one, at)| (one.clone(), Start::Offset(at.offset())));
+        let mut options = match &latest.whole_topic {
+            Some(topic) => ConsumerOptions::of_topics(&[topic.as_ref()]),
+            None => ConsumerOptions::of_partitions(starts),
+        };
+        options.bookmarks.clone_from(&latest.bookmarks);
+        options.reading.reset = Reset::Fail;
+        options
+    }
+
     fn of(source: Source) -> ConsumerOptions {
         ConsumerOptions {
             source,
+            bookmarks: BTreeMap::new(),
             start: Start::Earliest,
             reading: ConsumerConfig {
                 isolation: Isolation::ReadCommitted,
