@@ -290,6 +290,7 @@ fn an_open_node_refuses_other_sites_and_what_its_settings_forbid() {
         "GET /topics/t/records",
         "GET /topics/t/tail",
         "GET /topics/t/keys/k",
+        "GET /topics/t/latest",
     ] {
         assert!(
             http.bare(403, line).to_string().contains("admin.anonymous"),

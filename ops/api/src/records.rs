@@ -4,6 +4,7 @@ mod codec;
 mod filter;
 mod group_records;
 mod key;
+mod latest;
 mod produce;
 mod read;
 mod scan;
@@ -18,6 +19,7 @@ use base64::Engine;
 use base64::engine::general_purpose::{STANDARD, STANDARD_NO_PAD};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
+use streambus_client::driver::KeyRecord;
 use streambus_operations::int64::Int64;
 use streambus_operations::position::Position;
 use streambus_proto::records::Header;
@@ -35,6 +37,7 @@ const HEADERS_MAX: usize = 1_000;
 pub(crate) fn routes() -> Routes {
     let all = [
         key::routes(),
+        latest::routes(),
         produce::routes(),
         read::routes(),
         sql::routes(),
@@ -170,6 +173,16 @@ impl RecordView {
             key_decoded: None,
             value_decoded: None,
         }
+    }
+
+    /// The latest record of a key.
+    fn of_key(key: &[u8], found: &KeyRecord, wanted: Encoding) -> RecordView {
+        let headers = found.headers.iter().map(|(key, value)| Header {
+            key,
+            value: value.as_deref(),
+        });
+        let place = (found.partition, found.offset.0, found.timestamp);
+        RecordView::new(place, [Some(key), found.value.as_deref()], headers, wanted)
     }
 
     /// Shortens each part to about this many bytes. Text and base64 stay valid.

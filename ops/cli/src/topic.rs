@@ -5,6 +5,7 @@ mod admin;
 mod codecs;
 mod consume;
 mod consume_group;
+mod consume_latest;
 mod consume_share;
 mod delivery;
 mod describe;

@@ -20,7 +20,14 @@ const STATUS: [&str; 9] = [
     "/transactions",
 ];
 /// The routes below those that show more.
-const PRIVATE: [&str; 5] = ["/records", "/tail", "/keys/", "/settings", "/upgrade"];
+const PRIVATE: [&str; 6] = [
+    "/records",
+    "/tail",
+    "/keys/",
+    "/latest",
+    "/settings",
+    "/upgrade",
+];
 
 #[test]
 fn a_public_admin_port_opens_no_more_than_the_listeners_do() {

@@ -35,6 +35,7 @@ const OPEN: &[(&str, Payment)] = &[
     ("/topics/{topic}/tiers", ByClient),
     ("/topics/{topic}/tail", ByClient),
     ("/topics/{topic}/keys/{key}", ByClient),
+    ("/topics/{topic}/latest", ByClient),
     ("/groups", ByClient),
     ("/groups/{group}", ByClient),
     ("/groups/{group}/lag-history", ByClient),

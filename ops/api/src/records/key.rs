@@ -1,4 +1,4 @@
-//! The latest value of a key in a compacted topic.
+//! The latest value of one key.
 
 use axum::response::Response;
 use serde::{Deserialize, Serialize};
@@ -9,7 +9,6 @@ use streambus_client::partition::TopicPartition;
 use streambus_operations::int64::Int64;
 use streambus_operations::{partitions, topics};
 use streambus_proto::acl::AclOperation;
-use streambus_proto::records::Header;
 use utoipa::{IntoParams, ToSchema};
 use utoipa_axum::routes;
 
@@ -85,26 +84,14 @@ async fn look_up(
     query: &KeyQuery,
 ) -> Result<Option<RecordView>, ApiError> {
     transfer::topic(client, name).await?;
-    Ok(client
-        .lookup_key(name, partitions, key)
-        .await?
-        .map(|found| {
-            let headers = found.headers.iter().map(|(key, value)| Header {
-                key,
-                value: value.as_deref(),
-            });
-            RecordView::new(
-                (found.partition, found.offset.0, found.timestamp),
-                [Some(key), found.value.as_deref()],
-                headers,
-                query.encoding.unwrap_or_default(),
-            )
-        }))
+    let found = client.lookup_key(name, partitions, key).await?;
+    let encoding = query.encoding.unwrap_or_default();
+    Ok(found.map(|found| RecordView::of_key(key, &found, encoding)))
 }
 
-/// The latest committed record of a key in a compacted topic.
+/// The latest committed record of a key.
 ///
-/// It comes from the storage's filters and index, without a scan. A deleted key is 404.
+/// The topic must be compacted or have `key.index`, or be a view of such a topic. A deleted key is 404.
 #[utoipa::path(get, path = "/topics/{topic}/keys/{key}", tag = "records", params(KeyQuery), responses((status = 200, body = LatestRecord)))]
 async fn get_key(
     session: Session,

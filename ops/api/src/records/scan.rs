@@ -21,7 +21,7 @@ use streambus_operations::results::Missing;
 use streambus_operations::seek::SeekPlan;
 use streambus_operations::{partitions, tiers, topics};
 use streambus_proto::acl::AclOperation;
-use streambus_proto::ids::Offset;
+use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::records::{BatchView, Record};
 use utoipa::IntoParams;
 
@@ -110,27 +110,31 @@ impl ScanQuery {
             Isolation::ReadCommitted
         }
     }
+}
 
-    fn partitions(&self, topic: &Topic) -> Result<Vec<TopicPartition>, ApiError> {
-        let named = |text: &str| {
-            let wrong = |_| {
-                ApiError::bad_request(format!(
-                    "partition={text:?} is refused: use numbers with commas"
-                ))
-            };
-            Ok::<_, ApiError>(partitions::find(topic, text.parse().map_err(wrong)?)?)
+/// The partitions that the parameter `partition` names, or all.
+pub(super) fn named_partitions(
+    topic: &Topic,
+    list: Option<&str>,
+) -> Result<Vec<TopicPartition>, ApiError> {
+    let named = |text: &str| {
+        let wrong = |_| {
+            ApiError::bad_request(format!(
+                "partition={text:?} is refused: use numbers with commas"
+            ))
         };
-        let partitions = match &self.partition {
-            Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
-            None => partitions::all(topic),
-        };
-        if partitions.len() > PARTITIONS_MAX {
-            return Err(ApiError::bad_request(format!(
-                "one call reads {PARTITIONS_MAX} partitions at most; choose some with `partition`"
-            )));
-        }
-        Ok(partitions)
+        Ok::<_, ApiError>(partitions::find(topic, text.parse().map_err(wrong)?)?)
+    };
+    let partitions = match list {
+        Some(list) => list.split(',').map(named).collect::<Result<_, _>>()?,
+        None => partitions::all(topic),
+    };
+    if partitions.len() > PARTITIONS_MAX {
+        return Err(ApiError::bad_request(format!(
+            "one call reads {PARTITIONS_MAX} partitions at most; choose some with `partition`"
+        )));
     }
+    Ok(partitions)
 }
 
 /// The next offset of each partition. As text, `TAG_PARTITION-OFFSET.PARTITION-OFFSET`, and
@@ -144,12 +148,21 @@ pub(super) struct Cursor {
     from_ms: Option<i64>,
 }
 
-fn tag_of(topic: &Topic) -> u32 {
-    let [.., a, b, c, d] = topic.id.0;
+fn tag_of(topic: TopicId) -> u32 {
+    let [.., a, b, c, d] = topic.0;
     u32::from_be_bytes([a, b, c, d])
 }
 
 impl Cursor {
+    /// A cursor at these offsets of a topic.
+    pub(super) fn at(topic: TopicId, offsets: BTreeMap<i32, i64>) -> Cursor {
+        Cursor {
+            tag: tag_of(topic),
+            offsets,
+            from_ms: None,
+        }
+    }
+
     fn parse(text: &str) -> Option<Cursor> {
         let pair = |pair: &str| {
             let (index, offset) = pair.split_once('-')?;
@@ -180,7 +193,7 @@ impl Cursor {
 
     /// Fails if its offsets are those of another topic.
     pub(super) fn check(&self, topic: &Topic) -> Result<(), ApiError> {
-        (self.tag == tag_of(topic)).then_some(()).ok_or_else(|| {
+        (self.tag == tag_of(topic.id)).then_some(()).ok_or_else(|| {
             ApiError::conflict("the cursor is of another topic, or the topic was deleted and created again; begin without a cursor")
         })
     }
@@ -262,7 +275,7 @@ impl Scan {
         let from_ms = cursor.as_ref().map_or(from.time_ms(), |it| it.from_ms);
         let filter = query.filter(from_ms)?;
         let from = from_ms.map_or(from, Position::Time);
-        let mut partitions = query.partitions(&topic)?;
+        let mut partitions = named_partitions(&topic, query.partition.as_deref())?;
         let (skipped, mut missing) = if is_partial {
             unavailable(client, &partitions)?
         } else {
@@ -313,7 +326,7 @@ impl Scan {
             skipped,
             missing,
             cursor: Cursor {
-                tag: tag_of(&topic),
+                tag: tag_of(topic.id),
                 offsets,
                 from_ms,
             },

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
@@ -23,6 +24,7 @@ use streambus_terminal::progress::Progress;
 
 use super::codecs::{RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
+use super::consume_latest::{KeyList, NextPositions, all_keys, print_latest, save_positions};
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
 use super::outages::{Outages, note_open_transactions, note_truncations};
@@ -87,6 +89,17 @@ pub(super) struct Consume {
     /// continue with new records (also with --from=latest)
     #[argh(switch)]
     follow: bool,
+    /// print the latest record of each key of a view or a topic that is compacted or has
+    /// key.index; with --follow or --count, then all later records
+    #[argh(switch)]
+    latest: bool,
+    /// with --latest, only these keys: with commas between them, and %2C for a comma or any other
+    /// byte; may be repeated
+    #[argh(option)]
+    keys: Vec<KeyList>,
+    /// with --latest, write where the later records begin to this file, for --from from-file:PATH
+    #[argh(option)]
+    save_offsets: Option<PathBuf>,
     /// print keys too, with this text between key and value; \t is a tab
     #[argh(option, short = 'K')]
     key_separator: Option<Separator>,
@@ -140,7 +153,25 @@ impl Consume {
                 "give only one of --until, --follow and a range in --from".to_owned(),
             ));
         }
-        Ok(())
+        self.check_latest()
+    }
+
+    fn check_latest(&self) -> Result<(), CliError> {
+        let refused = if !self.latest {
+            let has_its_flags = !self.keys.is_empty() || self.save_offsets.is_some();
+            has_its_flags.then_some("--keys and --save-offsets are refused: they need --latest")
+        } else if self.group.is_some() || self.share_group.is_some() {
+            Some("--group and --share-group are refused with --latest: a group has its own offsets")
+        } else if self.from != Span::ALL || self.until.is_some() {
+            Some("--from and --until are refused with --latest: it searches the whole topic")
+        } else if self.isolation() == Isolation::ReadUncommitted {
+            Some("--isolation is refused with --latest: only committed records count")
+        } else if self.save_offsets.is_some() && self.is_open_ended() {
+            Some("--save-offsets is refused with --follow and --count: they read past the offsets")
+        } else {
+            None
+        };
+        refused.map_or(Ok(()), |why| Err(CliError::Refused(why.to_owned())))
     }
 
     fn share_membership(&self) -> Result<Option<ShareMembership<'_>>, CliError> {
@@ -227,6 +258,10 @@ impl Consume {
                 gaps.extend(membership.read(client, &mut printer, &progress)?);
                 gaps
             }
+            (None, None) if self.latest => {
+                self.read_latest(client, &partitions, &mut printer, &progress)?;
+                Vec::new()
+            }
             (None, None) => {
                 // A group would commit past the records that this leaves out, and so lose them.
                 printer.times = range.times();
@@ -261,7 +296,9 @@ impl Consume {
 
     fn config(&self) -> ConsumerConfig {
         // Groups and followers go on after a deletion, as Kafka's consumers do.
-        let may_skip = self.allow_deleted || self.group.is_some() || self.is_open_ended();
+        // But --latest promises that no record is missing.
+        let is_follower = self.is_open_ended() && !self.latest;
+        let may_skip = self.allow_deleted || self.group.is_some() || is_follower;
         ConsumerConfig {
             isolation: self.isolation(),
             reset: if may_skip {
@@ -271,6 +308,33 @@ impl Consume {
             },
             ..ConsumerConfig::default()
         }
+    }
+
+    /// Prints the latest record of each key, and then the later records if the output has no end.
+    fn read_latest(
+        &self,
+        client: &mut Client,
+        partitions: &[TopicPartition],
+        printer: &mut Printer<'_, impl Write>,
+        progress: &Progress,
+    ) -> Result<(), CliError> {
+        printer.keys = all_keys(&self.keys);
+        note_open_transactions(client, partitions);
+        let positions = print_latest(client, partitions, printer)?;
+        progress.advance(printer.printed);
+        if printer.is_done() {
+            return Ok(());
+        }
+        if let Some(path) = &self.save_offsets {
+            save_positions(path, &positions)?;
+        }
+        if !self.is_open_ended() {
+            return Ok(());
+        }
+        let starts = positions.iter();
+        let starts = starts.map(|(one, at)| (one.clone(), Start::Offset(at.offset())));
+        let mut starts: Starts = starts.collect();
+        self.read_until_stalled(client, &mut starts, positions, printer, progress)
     }
 
     /// Prints the partitions that have leaders, before it waits for the others.
@@ -312,7 +376,7 @@ impl Consume {
     ) -> Result<Vec<Gap>, CliError> {
         let mut gaps = Vec::new();
         loop {
-            self.read_until_stalled(client, &mut starts, printer, progress)?;
+            self.read_until_stalled(client, &mut starts, NextPositions::new(), printer, progress)?;
             if starts.is_empty() || printer.is_done() {
                 return Ok(gaps);
             }
@@ -326,17 +390,22 @@ impl Consume {
         }
     }
 
-    /// Leaves the partitions in `open` that have not ended, with their positions.
+    /// Leaves the partitions in `open` that have not ended, with their positions. `bookmarks` add
+    /// leader epochs to some of the starts.
     fn read_until_stalled(
         &self,
         client: &mut Client,
         open: &mut Starts,
+        bookmarks: NextPositions,
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<(), CliError> {
         let mut consumer = client.consumer(self.config());
         for (partition, start) in &*open {
             consumer.assign(partition.clone(), *start);
+        }
+        for (partition, bookmark) in bookmarks {
+            consumer.assign_at(partition, bookmark);
         }
         let mut outages = self
             .is_open_ended()

@@ -1,6 +1,6 @@
 //! Prints the records that `topic consume` reads.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, Write};
 
 use streambus_client::blocking::Offsets;
@@ -25,6 +25,8 @@ pub(super) struct Printer<'c, W> {
     /// Records from these offsets on are not printed. Absent if the output has no end.
     pub(super) ends: BTreeMap<TopicPartition, Offset>,
     pub(super) times: TimeFilter,
+    /// Records with other keys are not printed.
+    pub(super) keys: Option<BTreeSet<Vec<u8>>>,
     pub(super) printed: u64,
     /// For each partition, the offset after the last record that was printed since the last flush.
     printed_to: Offsets,
@@ -44,6 +46,7 @@ impl<'c, W: Write> Printer<'c, W> {
             left: None,
             ends: Offsets::new(),
             times: TimeFilter::default(),
+            keys: None,
             printed: 0,
             printed_to: Offsets::new(),
             failure: None,
@@ -61,6 +64,11 @@ impl<'c, W: Write> Printer<'c, W> {
             .get(partition)
             .is_some_and(|end| record.offset >= *end);
         if self.is_done() || beyond || !self.times.takes(record.timestamp) {
+            return;
+        }
+        if let Some(keys) = &self.keys
+            && !record.key.is_some_and(|key| keys.contains(key))
+        {
             return;
         }
         match self.write(partition, record) {
