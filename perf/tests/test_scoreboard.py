@@ -11,7 +11,7 @@ from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[2]
 PAGES = ("README.md", "perf/README.md", "perf/headlines.svg")
-ROWS = 24
+ROWS = 27
 # It logs its arguments, and prints the report of its scenario, or else the usual one. An empty report is a failure.
 RUNNER = """#!/bin/sh
 home=${0%/*}
