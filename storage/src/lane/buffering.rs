@@ -4,6 +4,7 @@
 //! The buffer has only the batches that the owner asks for, so other partitions pay nothing.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::rc::Rc;
 
 use streambus_planted as planted;
@@ -28,12 +29,20 @@ pub(super) struct Buffering {
     borrowed_bytes: usize,
     /// The sequence number after the last control record.
     controls_end: u64,
+    /// The sequence numbers of the newest buffered batches that have no other record between them.
+    unbroken: Range<u64>,
 }
 
 impl Buffering {
     /// Called for each control record, with its sequence number.
     pub(super) fn note_control(&mut self, sequence: u64) {
         self.controls_end = sequence + 1;
+    }
+
+    /// Whether the buffer has taken each record with these sequence numbers, and there is one.
+    pub(super) fn has_taken(&self, records: Range<u64>) -> bool {
+        let ends_alike = self.unbroken.end == records.end;
+        self.is_open && !records.is_empty() && self.unbroken.start <= records.start && ends_alike
     }
 
     /// Called for each durable commit.
@@ -65,6 +74,7 @@ impl Lane {
             borrowed_bytes,
             // Any record that is not durable may be a control record.
             controls_end: wal.next_sequence(),
+            unbroken: 0..0,
         }));
         drop(borrowed);
         self.size_cache(false);
@@ -117,6 +127,7 @@ impl Lane {
         let wal = &mut state.wal;
         let open_commit = wal.place();
         let durable_sequence = wal.durable().sequence;
+        let sequence = wal.next_sequence() - 1;
         // A start must not need a new file for the batch, because the disk may be full then.
         let has_file = wal.ring.get(open_commit.epoch).is_some();
         let Some(buffering) = &mut wal.buffering else {
@@ -133,7 +144,14 @@ impl Lane {
             base_offset,
             leader_epoch,
         };
-        buffering.buffer.push(place, batch.as_bytes())
+        if !buffering.buffer.push(place, batch.as_bytes()) {
+            return false;
+        }
+        if buffering.unbroken.end != sequence {
+            buffering.unbroken.start = sequence;
+        }
+        buffering.unbroken.end = sequence + 1;
+        true
     }
 
     /// Whether batches that may be acknowledged already wait for their commit.

@@ -1,5 +1,6 @@
 //! Writes commits, one at a time. All batches that are appended while one is written go into the
-//! next. There is no timer: the first append after a pause wakes the writer.
+//! next. The first append after a pause wakes the writer. Only batches of the crash buffer, for
+//! which nobody waits, may be held back for a moment.
 
 use std::rc::Rc;
 use std::time::Duration;
@@ -7,7 +8,8 @@ use std::time::Duration;
 use streambus_planted as planted;
 use streambus_shards::disk::{ActivityUnderWay, DiskActivity};
 use streambus_shards::{
-    Buf, DiskError, File, Instant, log_memory_is_short, now, wall_ms, yield_if_needed, yield_now,
+    Buf, DiskError, File, Instant, log_memory_is_short, now, timeout, wall_ms, yield_if_needed,
+    yield_now,
 };
 
 use super::Lane;
@@ -25,12 +27,20 @@ const MEASURE_HOLDS: Duration = Duration::from_secs(2);
 const SLOW_COMMIT: Duration = Duration::from_millis(10);
 /// A commit of this size may be slow by itself.
 const LARGE_COMMIT_BYTES: usize = 1 << 20;
+/// The least time from the start of a commit to that of a small one with only buffered batches.
+/// A commit takes the core for longer than a request does, and would delay most requests.
+const BUFFERED_COMMITS_EVERY: Duration = Duration::from_millis(1);
+/// Buffered batches of this size are worth a commit at once.
+const BUFFERED_BYTES_MAX: usize = 64 << 10;
 
 /// The task that writes the WAL. Ends when the lane has stopped, or is closed and everything is
 /// written. Until then it keeps the owner alive, because it informs the owner of each commit and
 /// needs its snapshots.
 pub(super) async fn write_commits(lane: Rc<Lane>, _owner: Rc<dyn LaneObserver>) {
     loop {
+        if lane.may_delay_commit() {
+            lane.delay_commit().await;
+        }
         lane.freeze_if_due();
         let next = lane.state.borrow_mut().next_commit();
         let Some(commit) = next else {
@@ -76,6 +86,33 @@ impl Lane {
             Some((begun, took)) if begun.elapsed() < took + MEASURE_HOLDS => took,
             _ => Duration::ZERO,
         }
+    }
+
+    /// Whether nothing needs the next commit, because the crash buffer has all of its few records.
+    fn may_delay_commit(&self) -> bool {
+        let state = self.state.borrow();
+        state.wal.has_only_buffered_batches()
+            && state.wal.open_bytes() < BUFFERED_BYTES_MAX
+            && !state.freeze_is_due()
+            && !self.is_ending()
+    }
+
+    /// Waits until [`BUFFERED_COMMITS_EVERY`] has passed, or something needs the next commit.
+    async fn delay_commit(&self) {
+        let Some((last_begun, _)) = self.last_commit.get() else {
+            return;
+        };
+        let left = BUFFERED_COMMITS_EVERY.saturating_sub(last_begun.elapsed());
+        if left.is_zero() {
+            return;
+        }
+        let needed = async {
+            while self.may_delay_commit() {
+                self.wal_wake.notified().await;
+            }
+        };
+        // The commit follows either way.
+        let _ = timeout(left, needed).await;
     }
 
     async fn write_commit(&self, commit: QueuedCommit) -> Result<(), StorageError> {

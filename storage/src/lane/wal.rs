@@ -187,6 +187,14 @@ impl Wal {
         !self.buffer.has_open_commit() && self.durable.commit_id == self.place().commit_id
     }
 
+    /// Whether the open commit is the only one to write, and the crash buffer has all its records.
+    pub(super) fn has_only_buffered_batches(&self) -> bool {
+        self.buffering.as_ref().is_some_and(|buffering| {
+            let unwritten = self.durable.sequence..self.next_sequence();
+            self.queue.is_empty() && buffering.has_taken(unwritten)
+        })
+    }
+
     /// What must happen before a record can be added. `None` if it must wait for a file, because
     /// the last one is full. Its end is reserved for control records.
     pub(super) fn room_for(

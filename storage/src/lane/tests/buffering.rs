@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use streambus_shards::sim::{self, Kill, RandomStream, Simulation, mutated};
-use streambus_shards::{SurvivingMemory, disk, sleep};
+use streambus_shards::{SurvivingMemory, disk, now, sleep};
 
 use super::*;
 use crate::wal::crash_buffer::{BatchPlace, CrashBuffer, DurableEnd};
@@ -107,6 +107,47 @@ fn a_full_buffer_refuses_batches_until_a_commit() {
         let mut ring = vec![1; BUFFER_BYTES - 64];
         memory.read(64, &mut ring);
         assert!(ring.iter().all(|byte| *byte == 0), "synced records stay");
+    });
+}
+
+#[test]
+fn buffered_batches_share_a_commit_each_millisecond_unless_another_record_needs_one() {
+    const MOMENT: Duration = Duration::from_micros(20);
+    on_a_host(async || {
+        let (lane, ..) = started(Path::new(DIR), small()).await;
+        attach(&lane, 1).await;
+        let bytes = batch(1, 5, b"tick");
+        let open_commit = || lane.state.borrow().wal.place().commit_id;
+        // The simulated disk draws its times, and only a fast commit leaves time for a delay.
+        let mut delays = 0;
+        for round in 0..200 {
+            sleep(Duration::from_millis(5)).await;
+            let began = now();
+            let first = open_commit();
+            assert!(buffered(&lane, key(0), &bytes));
+            sleep(MOMENT).await;
+            assert_eq!(open_commit(), first + 1, "after a pause, nothing waits");
+            durable(&lane, key(0), Offset(2 * round + 1)).await;
+            assert!(buffered(&lane, key(0), &bytes));
+            sleep(MOMENT).await;
+            if began.elapsed() + MOMENT < Duration::from_millis(1) {
+                delays += 1;
+                assert_eq!(open_commit(), first + 1, "the second batch waits");
+                if round % 2 == 0 {
+                    let unbuffered = BatchView::whole(&bytes).unwrap();
+                    lane.append(key(1), LeaderEpoch(4), &unbuffered).unwrap();
+                    sleep(MOMENT).await;
+                } else {
+                    sleep(Duration::from_millis(1).saturating_sub(began.elapsed()) + MOMENT).await;
+                }
+                assert_eq!(open_commit(), first + 2, "round {round}");
+            }
+            durable(&lane, key(0), Offset(2 * round + 2)).await;
+            if delays == 10 {
+                return;
+            }
+        }
+        panic!("only {delays} commits were fast enough");
     });
 }
 
