@@ -6,6 +6,9 @@
 //! entries would take tens of gigabytes. The limit is `limits.request_memory_bytes_max`. The table
 //! of APIs says what an entry of each API costs.
 
+use std::future::poll_fn;
+use std::task::Poll;
+
 use streambus_proto::api::ApiKey;
 use streambus_proto::wire::{Array, ArrayBuilder, Element, EncodeError};
 
@@ -153,8 +156,8 @@ pub struct Steps {
 impl Steps {
     /// Call before each entry.
     #[inline]
-    pub async fn next(&mut self) {
-        self.take(1).await;
+    pub fn next(&mut self) -> impl Future<Output = ()> {
+        self.take(1)
     }
 
     /// Builds an array of a response, given its version and its first flexible version.
@@ -183,14 +186,24 @@ impl Steps {
 
     /// Call before work that takes as long as `entries` entries.
     #[inline]
-    pub async fn take(&mut self, entries: usize) {
+    pub fn take(&mut self, entries: usize) -> impl Future<Output = ()> {
         self.taken += entries;
+        let is_due = self.taken > ENTRIES_PER_STEP || self.taken % ENTRIES_PER_LOOK < entries;
+        // An `async fn` would cost a call for each entry, because its poll is not inlined.
+        let mut turn = is_due.then(move || Box::pin(self.give_turn(entries)));
+        poll_fn(move |cx| match &mut turn {
+            Some(turn) => turn.as_mut().poll(cx),
+            None => Poll::Ready(()),
+        })
+    }
+
+    async fn give_turn(&mut self, entries: usize) {
         if entries > ENTRIES_OF_LONG_STEP {
             self.work.pause().await;
         } else if self.taken > ENTRIES_PER_STEP {
             self.taken = 0;
             self.work.yield_now().await;
-        } else if self.taken % ENTRIES_PER_LOOK < entries {
+        } else {
             self.work.serve_arrivals().await;
         }
     }

@@ -65,7 +65,9 @@ impl FetchScope {
         };
         if scope.quiet.is_none() {
             scope.widen(sessions);
-        } else if !has_session {
+        } else if has_session {
+            scope.skip_watched(sessions);
+        } else {
             scope.named = std::mem::take(&mut scope.plan.wanted);
             scope.select_named();
         }
@@ -108,6 +110,16 @@ impl FetchScope {
         }
     }
 
+    /// Leaves out the partitions of a session that the request has moved to where they are watched.
+    fn skip_watched(&mut self, sessions: &RefCell<FetchSessions>) {
+        let mut wanted = std::mem::take(&mut self.plan.wanted);
+        let is_watched = |one: &mut ReadPosition| self.is_watched_at(one) == Some(true);
+        for one in wanted.extract_if(.., is_watched) {
+            sessions.borrow_mut().skip(&self.plan, &one);
+        }
+        self.plan.wanted = wanted;
+    }
+
     fn select_named(&mut self) {
         if let Some(quiet) = &self.quiet {
             quiet.select_others(&self.named, &mut self.plan.wanted);
@@ -127,7 +139,10 @@ impl FetchScope {
         }
     }
 
-    /// Lets the next fetch skip the partitions that this one has found at their end.
+    /// Lets the next fetch skip the partitions that this one has read to their end.
+    ///
+    /// Example: a fetch at offset 7 returns the last records, 7 to 9. The partition is then watched
+    /// at 10, and skipped if the next request names 10. At any other offset it is read.
     pub(super) async fn finish(
         &mut self,
         call: &Call,
@@ -144,20 +159,21 @@ impl FetchScope {
         let mut steps = Steps::default();
         for ((one, key), outcome) in self.plan.wanted.iter().zip(keys).zip(outcomes) {
             steps.next().await;
-            let ends = [outcome.high_watermark, outcome.last_stable_offset];
-            let is_quiet = outcome.error == ErrorCode::None
-                && outcome.closer.is_none()
-                && ends == [one.fetch_offset; 2];
-            match (key, is_quiet.then(|| self.is_watched_at(one))) {
-                (_, Some(Some(true))) => {}
-                (Ok(key), Some(None)) if fetches.watched_partitions() < most => {
+            let Some(at_end) = position_at_end(one, outcome) else {
+                continue;
+            };
+            match (key, self.is_watched_at(&at_end)) {
+                (_, Some(true)) => {}
+                (Ok(key), None) if fetches.watched_partitions() < most => {
                     let wait = next_record(*key, options.replica(fetches, *key), outcome);
                     let no_quiet = || fetches.no_quiet_partitions(self.index);
-                    fetches.watch(self.quiet.get_or_insert_with(no_quiet), one, wait);
+                    fetches.watch(self.quiet.get_or_insert_with(no_quiet), &at_end, wait);
                 }
                 _ => continue,
             }
-            fetches.sessions().borrow_mut().skip(&self.plan, one);
+            if at_end.fetch_offset == one.fetch_offset {
+                fetches.sessions().borrow_mut().skip(&self.plan, one);
+            }
         }
         let quiet = self.quiet.take();
         if let Some(quiet) = &quiet {
@@ -172,6 +188,25 @@ impl FetchScope {
                 .swap_quiet(&self.plan, quiet);
         }
     }
+}
+
+/// The reader's position after this read, if that is the end of the partition.
+fn position_at_end(wanted: &ReadPosition, outcome: &ReadOutcome) -> Option<ReadPosition> {
+    // Each hidden record would end the watch of a view, so a view with records keeps its own wait.
+    let advances = !outcome.records.is_empty() && outcome.view.is_none();
+    let fetch_offset = if advances {
+        outcome.next_offset
+    } else {
+        wanted.fetch_offset
+    };
+    let is_at_end = outcome.error == ErrorCode::None
+        && outcome.closer.is_none()
+        && outcome.high_watermark == fetch_offset
+        && outcome.last_stable_offset == fetch_offset;
+    is_at_end.then(|| ReadPosition {
+        fetch_offset,
+        ..wanted.clone()
+    })
 }
 
 /// The wait for any committed record after those that a read has seen.

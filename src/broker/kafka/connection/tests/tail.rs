@@ -211,6 +211,34 @@ fn a_fetch_at_the_tail_makes_few_allocations() {
 }
 
 #[test]
+fn a_reader_that_does_not_advance_gets_the_same_records_again() {
+    on_a_core(async |shard| {
+        let mut tail = Tail::new(shard).await;
+        assert_eq!(tail.follow(2).await.busy, [2]);
+        // The next request leaves the session's position as it is, and the one after goes back.
+        for named in [vec![], vec![(2, 0)]] {
+            tail.named = named;
+            let began = now();
+            assert_eq!(tail.fetch_beside(async {}).await.busy, [2]);
+            assert!(began.elapsed() < 2 * MOMENT);
+        }
+        assert_eq!(tail.follow(2).await.busy, [2]);
+    });
+}
+
+#[test]
+fn a_record_that_comes_between_two_fetches_is_returned_at_once() {
+    on_a_core(async |shard| {
+        let mut tail = Tail::new(shard).await;
+        assert_eq!(tail.follow(2).await.busy, [2]);
+        put(Rc::clone(&tail.broker), 2).await;
+        let began = now();
+        assert_eq!(tail.fetch_beside(async {}).await.busy, [2]);
+        assert!(began.elapsed() < 2 * MOMENT);
+    });
+}
+
+#[test]
 fn a_reader_at_the_tail_gets_no_record_after_it_has_lost_its_right() {
     on_a_core(async |shard| {
         let mut tail = Tail::new(shard).await;
@@ -287,8 +315,8 @@ fn a_reader_at_the_tail_finds_new_partitions_and_loses_a_deleted_topic() {
 fn the_watches_of_a_reader_that_has_gone_end() {
     on_a_core(async |shard| {
         let tail = Tail::new(Rc::clone(&shard)).await;
-        // All but the partition that has just had a record.
-        assert_eq!((tail.broker.watched.get(), shard.waiting()), (7, 7));
+        // Also the partition that has just had a record.
+        assert_eq!((tail.broker.watched.get(), shard.waiting()), (8, 8));
         sleep(Duration::from_secs(4)).await;
         assert_eq!((tail.broker.watched.get(), shard.waiting()), (0, 0));
     });
