@@ -7,6 +7,7 @@ pub mod commits;
 mod compacted;
 pub mod custody;
 pub mod disk;
+pub mod latest;
 pub mod liveness;
 pub mod log_model;
 pub mod metadata;
@@ -79,6 +80,8 @@ pub enum Rule {
     ReadOn,
     /// A view shows what a reader of its base keeps after filtering by itself.
     View,
+    /// The latest record of a key is the one that a reader of the log has at the returned offset.
+    Latest,
     /// The high watermark does not go back.
     HighWatermark,
     /// The last stable offset does not go back.

@@ -11,6 +11,7 @@ mod chain;
 mod configs;
 mod group_member;
 mod group_reader;
+mod latest;
 mod link;
 mod offsets;
 mod producer;

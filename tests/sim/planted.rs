@@ -6,9 +6,9 @@ use crate::checkers::Rule;
 use crate::run::{Outcome, run_seed};
 use crate::swarm::{
     FIRST_CLUSTER_SEED, caches_locally, compacts, decays, has_calm_detours, has_commits,
-    has_compacted_view, has_crowd, has_late_refill, has_members, has_race, has_share_group,
-    has_streams_group, has_tiers, has_transactions, has_two_disks, has_views, is_lean, is_mixed,
-    may_restore, repeats, restores_one_of_two, rewinds, strands,
+    has_compacted_view, has_crowd, has_late_refill, has_latest, has_members, has_race,
+    has_share_group, has_streams_group, has_tiers, has_transactions, has_two_disks, has_views,
+    is_lean, is_mixed, may_restore, repeats, restores_one_of_two, rewinds, strands,
 };
 
 /// A bug in the broker's code, behind [`planted::on`].
@@ -90,7 +90,7 @@ const fn bug_of_shares(name: &'static str, breaks: Rule, within: u64) -> Bug {
 }
 
 /// Every bug that seeds must find.
-pub const BUGS: [Bug; 55] = [
+pub const BUGS: [Bug; 59] = [
     bug("acknowledge-before-sync", Rule::LostWrite, 100),
     bug("skip-wal-crc", Rule::Garbage, 400),
     bug_of_decay("skip-table-crc", Rule::Garbage, 40),
@@ -196,6 +196,22 @@ pub const BUGS: [Bug; 55] = [
     Bug {
         seeds: has_compacted_view,
         ..bug("filter-an-outdated-log", Rule::View, 20)
+    },
+    Bug {
+        seeds: |seed| has_latest(seed) && has_transactions(seed),
+        ..bug("latest-counts-aborted", Rule::Latest, 10)
+    },
+    Bug {
+        seeds: |seed| has_latest(seed) && has_transactions(seed),
+        ..bug("latest-passes-open-transactions", Rule::Latest, 20)
+    },
+    Bug {
+        seeds: has_latest,
+        ..bug("latest-trusts-its-notes", Rule::Latest, 20)
+    },
+    Bug {
+        seeds: has_latest,
+        ..bug("latest-skips-unindexed", Rule::Latest, 30)
     },
 ];
 

@@ -11,6 +11,7 @@ mod expiring;
 mod faults;
 mod fetch;
 mod finale;
+mod latest;
 mod members;
 mod operator;
 mod produce;
@@ -50,8 +51,9 @@ use crate::dice::Dice;
 use crate::history::{FIRST_DRIFTING_PRODUCER, Recorder};
 use crate::store::SimStore;
 use crate::swarm::{
-    FaultKind, Mix, compaction_interval_ms, has_accounts, has_majority, has_race, has_share_group,
-    has_streams_group, has_tiers, has_views, is_mixed, rewinds, strands, upgrades_from,
+    FaultKind, Mix, compaction_interval_ms, has_accounts, has_latest, has_majority, has_race,
+    has_share_group, has_streams_group, has_tiers, has_views, is_mixed, rewinds, strands,
+    upgrades_from,
 };
 
 pub(crate) use faults::PANIC;
@@ -294,6 +296,9 @@ async fn finish_own_work(scene: &Rc<Scene>) -> Vec<Breach> {
     if has_views(seed) {
         breaches.extend(views::finish(scene).await);
     }
+    if has_latest(seed) {
+        breaches.extend(latest::finish(scene).await);
+    }
     breaches
 }
 
@@ -345,6 +350,7 @@ async fn act(scene: &Rc<Scene>) -> Result<(), Breach> {
     tasks.extend(expiring);
     tasks.extend(accounts::begin(scene));
     tasks.extend(views::begin(scene));
+    tasks.extend(latest::begin(scene));
     accounts::await_late_refill(scene).await;
     tasks.extend(strands.then(|| stranding::begin(scene)));
     tasks.extend(race::begin(scene).chain(tasks::begin(scene)));

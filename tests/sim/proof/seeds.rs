@@ -3,12 +3,12 @@
 use streambus_tests::run::{Soak, hide_planned_panics, run_seed, seeds_that_failed};
 use streambus_tests::{
     FIRST_ACCOUNTS_SEED, FIRST_CACHING_SEED, FIRST_CLUSTER_SEED, FIRST_DISKS_SEED,
-    FIRST_MIXED_SEED, FIRST_RACE_SEED, FIRST_REMOVAL_SEED, FIRST_SHARE_SEED,
+    FIRST_LATEST_SEED, FIRST_MIXED_SEED, FIRST_RACE_SEED, FIRST_REMOVAL_SEED, FIRST_SHARE_SEED,
     FIRST_SMALL_BUDGET_SEED, FIRST_VIEW_SEED, LOCAL_CACHING_SEEDS, TIER_SEEDS,
 };
 
 /// The first seed of each kind, and how many of them the sweep runs.
-const SWEPT: [(u64, u64); 15] = [
+const SWEPT: [(u64, u64); 16] = [
     (1_000, 250),
     (FIRST_CLUSTER_SEED, 40),
     (FIRST_CACHING_SEED, 12),
@@ -24,6 +24,7 @@ const SWEPT: [(u64, u64); 15] = [
     (LOCAL_CACHING_SEEDS[0].start, 40),
     (LOCAL_CACHING_SEEDS[1].start, 20),
     (FIRST_VIEW_SEED, 20),
+    (FIRST_LATEST_SEED, 20),
 ];
 /// One in this many of them runs with the seeds that once failed.
 const SAMPLE_ONE_OF: u64 = 20;

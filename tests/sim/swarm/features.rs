@@ -53,6 +53,14 @@ pub(crate) fn has_views(seed: u64) -> bool {
     seed >= FIRST_VIEW_SEED && mixes(seed, "views", 80) && upgrades_from(seed).is_none()
 }
 
+/// From this seed on, a client asks that topic for the latest records of keys.
+pub const FIRST_LATEST_SEED: u64 = 20_000_000;
+
+/// Whether one does.
+pub(crate) fn has_latest(seed: u64) -> bool {
+    seed >= FIRST_LATEST_SEED && has_views(seed)
+}
+
 /// Whether that topic is compacted. Only in these seeds do nodes consider compaction often.
 pub(crate) fn has_compacted_view(seed: u64) -> bool {
     has_views(seed) && compacts(seed)

@@ -24,8 +24,8 @@ use crate::swarm::{has_compacted_view, has_views};
 pub(super) const BASE: &str = "viewed";
 /// Each view, and the prefixes that it has besides its keys.
 const VIEWS: [(&str, Option<&str>); 2] = [("some-keys", None), ("some-prefixes", Some("k1,k35"))];
-const PARTITIONS: i32 = 2;
-const KEYS: u64 = 40;
+pub(super) const PARTITIONS: i32 = 2;
+pub(super) const KEYS: u64 = 40;
 /// Bounds the memory and the time of a seed.
 const WRITES_MAX: usize = 300;
 /// How long the last reading of the views may take.
@@ -97,7 +97,7 @@ pub(super) fn begin(scene: &Rc<Scene>) -> Vec<Task<()>> {
     tasks
 }
 
-fn any_partition(scene: &Scene) -> TopicPartition {
+pub(super) fn any_partition(scene: &Scene) -> TopicPartition {
     TopicPartition::new(BASE, scene.work.percent(25).into())
 }
 
