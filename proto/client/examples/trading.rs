@@ -1,6 +1,7 @@
 //! The programs of a small trading pipeline. `ops/manual/trading.md` shows how they work together.
 //!
-//! Its arguments are `feed`, `sequencer`, `takeover` or `strategy`, and the address of a broker.
+//! Its arguments are `feed`, `sequencer`, `takeover`, `prices` or `strategy`, and the address of a
+//! broker.
 
 use std::error::Error;
 use std::time::Duration;
@@ -10,6 +11,7 @@ use streambus_client::app::{
     StreamConsumer,
 };
 use streambus_client::consumer::Start;
+use streambus_client::driver::LatestQuery;
 use streambus_client::partition::TopicPartition;
 use streambus_client::producer::ProducerConfig;
 use streambus_proto::ids::Offset;
@@ -20,6 +22,8 @@ type TradingResult<T> = Result<T, Box<dyn Error>>;
 
 /// The trades of one run of the feed.
 pub(crate) const TRADES: i32 = 2_000;
+/// The symbols of the feed.
+const SYMBOLS: [&str; 3] = ["ACME", "BOLT", "INIT"];
 /// A primary that writes nothing for this long is replaced. A wrong guess loses no record.
 const SILENCE: Duration = Duration::from_millis(100);
 
@@ -31,8 +35,9 @@ async fn main() -> TradingResult<()> {
         Some("feed") => feed(&cluster).await?,
         Some("sequencer") => sequencer(&cluster).await.map_err(|it| it.to_string())?,
         Some("takeover") => takeover(&cluster).await.map_err(|it| it.to_string())?,
+        Some("prices") => prices(&cluster, |line| println!("{line}")).await?,
         Some("strategy") => println!("profit: {} cents", strategy(&cluster).await?),
-        _ => return Err("name a program: feed, sequencer, takeover or strategy".into()),
+        _ => return Err("name a program: feed, sequencer, takeover, prices or strategy".into()),
     }
     Ok(())
 }
@@ -40,12 +45,12 @@ async fn main() -> TradingResult<()> {
 /// Writes the trades of two gateways, each to its partition of `feed`.
 pub(crate) async fn feed(cluster: &Cluster) -> TradingResult<()> {
     let producer = cluster.producer(ProducerConfig::default());
-    for number in 0..TRADES {
+    for (number, symbol) in (0..TRADES).zip(SYMBOLS.into_iter().cycle()) {
         let cents = 10_000 + (number % 200 - 100).abs();
         let size = 1 + number % 7;
         let trade = format!(r#"{{"cents":{cents},"size":{size}}}"#);
         let record = OutgoingRecord::to("feed").partition(number % 2);
-        producer.send(record.key("ACME").value(&trade)).await?;
+        producer.send(record.key(symbol).value(&trade)).await?;
         sleep(Duration::from_millis(1)).await;
     }
     Ok(producer.close().await?)
@@ -191,7 +196,26 @@ async fn lead(
     }
 }
 
-/// Trades on the first [`TRADES`] records of `test-trades`: it holds one share while the price
+/// Shows the latest trade of each symbol in the view `my-trades`, and then each later one.
+pub(crate) async fn prices(cluster: &Cluster, mut show: impl FnMut(String)) -> TradingResult<()> {
+    let line = |symbol: &[u8], offset: Offset, trade: Option<&[u8]>| {
+        let trade = String::from_utf8_lossy(trade.unwrap_or_default());
+        format!("{offset} {} {trade}", String::from_utf8_lossy(symbol))
+    };
+    let query = LatestQuery::of_all_keys("my-trades");
+    let latest = cluster.client().latest(&query).await?;
+    for (symbol, trade) in &latest.records {
+        show(line(symbol, trade.offset, trade.value.as_deref()));
+    }
+    let mut live = cluster.consumer(ConsumerOptions::after(&latest))?;
+    loop {
+        let trade = live.recv().await?;
+        let symbol = trade.key().unwrap_or_default();
+        show(line(symbol, trade.offset(), trade.value()));
+    }
+}
+
+/// Reads the first [`TRADES`] records of `test-trades`, and holds one share of ACME while its price
 /// rises. Returns its profit in cents.
 pub(crate) async fn strategy(cluster: &Cluster) -> TradingResult<i64> {
     let mut trades = cluster.consumer(ConsumerOptions::of_topics(&["test-trades"]))?;
@@ -202,6 +226,9 @@ pub(crate) async fn strategy(cluster: &Cluster) -> TradingResult<i64> {
         let mut trade = trades.recv().await?;
         while is_takeover(&trade) {
             trade = trades.recv().await?;
+        }
+        if trade.key() != Some(b"ACME") {
+            continue;
         }
         let text = str::from_utf8(trade.value().unwrap_or_default())?;
         let cents: i64 = text.split([':', ',']).nth(1).unwrap_or_default().parse()?;

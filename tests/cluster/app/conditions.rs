@@ -231,6 +231,48 @@ fn the_trading_pipeline_survives_a_takeover_from_a_busy_primary() {
 }
 
 #[test]
+fn the_trading_pipeline_shows_the_latest_prices_and_then_each_later_one() {
+    let site = Site::new(PROGRAM);
+    let node = site.start(0, SMALL);
+    let address = node.core.to_string();
+    run_block(&address, "topic create");
+    run_block(&address, "view.of");
+    let shown = std::cell::RefCell::new(Vec::new());
+    let mut all = Vec::new();
+    run(async {
+        let cluster = Cluster::connect(&address).await.unwrap();
+        let watching = async {
+            await_trades(&address, trading::TRADES / 4).await;
+            trading::prices(&cluster, |line| shown.borrow_mut().push(line)).await
+        };
+        let feeding = async {
+            trading::feed(&cluster).await.unwrap();
+            await_trades(&address, trading::TRADES).await;
+            let read = site.good(&format!(
+                "topic consume my-trades -b {address} -f `%o %k %v\\n`"
+            ));
+            all.extend(read.out.lines().map(str::to_owned));
+            super::until(async || shown.borrow().contains(all.last().unwrap())).await;
+        };
+        tokio::select! {
+            ended = Box::pin(trading::sequencer(&cluster)) => panic!("{ended:?}"),
+            ended = Box::pin(watching) => panic!("{ended:?}"),
+            () = Box::pin(feeding) => {}
+        }
+    });
+    // Each symbol has the end of its trades, from the middle of the feed on.
+    for symbol in ["ACME", "INIT"] {
+        let of = |lines: &[String]| -> Vec<String> {
+            let own = lines.iter().filter(|line| line.contains(symbol));
+            own.cloned().collect()
+        };
+        let shown = of(&shown.borrow());
+        assert!(of(&all).ends_with(&shown) && (1..600).contains(&shown.len()));
+    }
+    assert!(!all.concat().contains("BOLT"));
+}
+
+#[test]
 fn the_trading_pipeline_survives_a_frozen_primary() {
     let site = Site::new(PROGRAM);
     let node = site.start(0, SMALL);
@@ -270,9 +312,9 @@ fn the_trading_pipeline_survives_a_frozen_primary() {
     };
     assert!(values("trades").lines().any(|it| !it.ends_with('}')));
     assert!(values("test-trades").lines().all(|it| it.ends_with('}')));
-    let prices = values("test-trades");
-    let prices: Vec<_> = prices
-        .lines()
+    let prices = site.good(&format!("topic consume test-trades -b {address} -K ="));
+    let prices: Vec<_> = { prices.out.lines() }
+        .filter_map(|it| it.strip_prefix("ACME="))
         .map(|it| it.parse::<Value>().unwrap()["cents"].as_i64().unwrap())
         .collect();
     let held = prices.windows(3).filter(|it| it[1] > it[0]);
