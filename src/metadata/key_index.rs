@@ -17,3 +17,37 @@ pub(crate) fn enforce(image: &Image, changes: &[Change]) -> Result<(), Refusal> 
     }
     Ok(())
 }
+
+#[cfg(test)]
+mod tests {
+    use streambus_proto::error_code::ErrorCode;
+
+    use super::*;
+    use crate::test_cluster::{ID, TestCluster, given};
+    use crate::{Alteration, Command, Layout};
+
+    #[test]
+    fn the_key_index_needs_the_sixth_version() {
+        let create = |pairs| Command::CreateTopic {
+            name: "t".to_owned(),
+            id: ID,
+            layout: Layout::Auto {
+                partitions: 1,
+                replication_factor: 1,
+            },
+            configs: given(pairs),
+        };
+        let alter = Command::AlterTopicConfig {
+            topic: "t".to_owned(),
+            alteration: Alteration::Replace(given(&[(KEY_INDEX, "true")])),
+        };
+        for (version, expected) in [(5, Some(ErrorCode::UnsupportedVersion)), (6, None)] {
+            let mut cluster = TestCluster::new(version, 1, &[]);
+            let created = cluster.decide(&create(&[(KEY_INDEX, "true")]));
+            assert_eq!(created.err().map(|it| it.code), expected);
+            let mut cluster = TestCluster::new(version, 1, &[]);
+            cluster.decide(&create(&[])).unwrap();
+            assert_eq!(cluster.decide(&alter).err().map(|it| it.code), expected);
+        }
+    }
+}

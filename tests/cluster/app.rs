@@ -5,6 +5,7 @@
 mod conditions;
 mod faults;
 mod groups;
+mod latest;
 #[path = "../../proto/client/examples/metrics.rs"]
 #[expect(dead_code, reason = "its `main` reads the command line")]
 mod metrics;

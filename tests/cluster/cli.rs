@@ -76,6 +76,15 @@ impl RunningCommand {
         crate::process::signal(self.id(), "INT");
     }
 
+    /// Waits for the next line of its output.
+    pub(crate) fn next_line(&mut self) -> String {
+        let mut line = String::new();
+        // A larger buffer would take a part of the line after it.
+        let mut output = BufReader::with_capacity(1, self.process.stdout.as_mut().unwrap());
+        output.read_line(&mut line).unwrap();
+        line.trim_end().to_owned()
+    }
+
     /// Waits for its end, the input still open.
     pub(crate) fn end_by_itself(mut self) -> CommandOutput {
         let input = self.input.take();

@@ -4,6 +4,7 @@ mod client;
 mod commands;
 mod figures;
 mod health;
+mod latest;
 mod records;
 mod stale_names;
 

@@ -78,6 +78,7 @@ fn look_up(tenant: &User<'_>) {
         &json!({"records": [{"key": "k", "value": noise()}]}),
     );
     assert_throttled(|_| drop(http.get("/topics/t/keys/k")));
+    assert_throttled(|_| drop(http.get("/topics/t/latest?keys=k")));
 }
 
 fn append(tenant: &User<'_>) {

@@ -122,3 +122,28 @@ fn a_partition_that_waits_for_the_store_is_not_idle() {
     let ran = tail.end_by_itself();
     assert_eq!(ran.out.trim(), r#"{"n":2}"#, "{ran:?}");
 }
+
+#[test]
+fn the_latest_of_a_key_comes_from_the_store_and_is_not_absent_without_it() {
+    let site = Site::new(PROGRAM);
+    let node = TierNode::start(&site, 0, &store("old"));
+    node.good(&format!("topic create t -p 1 -c key.index=true {TIERED}"));
+    for input in ["a=1\nb=2\n", "b=3\nc=4\n"] {
+        assert_eq!(node.run("topic produce t -K =", input).code, Some(0));
+        await_status(&mut node.client(), "t", |it| {
+            is_uploaded(it) && it.local_start == it.high_watermark
+        });
+    }
+    let files = stored(&site, "data");
+    for (path, _) in &files {
+        fs::remove_file(path).unwrap();
+    }
+    let http = Http::to("http", &node.broker);
+    http.bare(503, "GET /topics/t/latest?keys=a");
+    for (path, bytes) in files {
+        fs::write(path, bytes).unwrap();
+    }
+    http.until("/topics/t/latest?keys=a", "/items/0/value", &json!("1"));
+    assert_eq!(node.good("topic consume t --latest").out, "1\n3\n4\n");
+    assert_eq!(node.good("topic consume t --latest --keys b,z").out, "3\n");
+}
