@@ -36,6 +36,8 @@ const DEFINITION_BYTES_MAX: usize = 4 << 20;
 
 /// The settings that make the filter.
 const FILTER_SETTINGS: [&str; 4] = [KEYS, KEY_PREFIXES, HEADER, HEADER_VALUES];
+/// Those of them that are lists.
+const LISTS: [&str; 3] = [KEYS, KEY_PREFIXES, HEADER_VALUES];
 
 /// A view, by the ids of its base and of itself.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
@@ -224,7 +226,7 @@ impl Decide for AlterView {
         let mut configs = before.configs.clone();
         let mut alteration = self.alteration.clone();
         if let Alteration::Edit(edits) = &mut alteration {
-            // Unlike for a topic, a list may be named twice: that swaps one key for another.
+            check_repeats(edits)?;
             for edit in std::mem::take(edits) {
                 if let Some(list) = edited_list(&edit, &configs)? {
                     configs.insert(edit.name, list);
@@ -252,11 +254,27 @@ const RULES: Rules<'static> = Rules {
     current: &|_| String::new(),
 };
 
+/// Checks that a list is named once. Unlike for a topic, one `Append` and one `Subtract` may go
+/// together, so that one change swaps keys.
+fn check_repeats(edits: &[ConfigEdit]) -> Result<(), Refusal> {
+    use ConfigOp::{Append, Subtract};
+    for name in LISTS {
+        let of_list = edits.iter().filter(|edit| edit.name == name);
+        let ops: Vec<ConfigOp> = of_list.map(|edit| edit.op).collect();
+        if !matches!(ops[..], [] | [_] | [Append, Subtract] | [Subtract, Append]) {
+            let message = format!(
+                "{name} stands more than once; set it, or append to it once and subtract from it once"
+            );
+            return Err(Refusal::new(ErrorCode::InvalidRequest, message));
+        }
+    }
+    Ok(())
+}
+
 /// A list of the filter after `Append` or `Subtract`. `None` for any other edit. An entry has
 /// several spellings, and subtracting one of them must revoke all.
 fn edited_list(edit: &ConfigEdit, before: &ConfigMap) -> Result<Option<String>, Refusal> {
-    let lists = [KEYS, KEY_PREFIXES, HEADER_VALUES];
-    let list = lists.into_iter().find(|name| *name == edit.name);
+    let list = LISTS.into_iter().find(|name| *name == edit.name);
     let (Some(name), Some(operand), ConfigOp::Append | ConfigOp::Subtract) =
         (list, &edit.value, edit.op)
     else {
@@ -270,6 +288,12 @@ fn edited_list(edit: &ConfigEdit, before: &ConfigMap) -> Result<Option<String>, 
     };
     let mut items = list_items(current);
     if edit.op == ConfigOp::Subtract {
+        if items.is_empty() {
+            // A success would look like a revocation, although the view still shows the records.
+            return Err(invalid(format!(
+                "{name} is not set for this view, so nothing can be removed from it; change the settings that its filter has"
+            )));
+        }
         items.retain(|item| !is_among(item, &given));
     } else {
         let present = entries(name, current).unwrap_or_default();

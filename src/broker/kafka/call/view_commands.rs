@@ -102,7 +102,7 @@ impl<H: Host> Call<H> {
             Some(owner) => owner,
             None => self.caller_as_owner(tenant).ok_or_else(|| {
                 invalid(format!(
-                    "the view of a tenant needs an owner in that tenant; set {OWNER}"
+                    "the owner of a view must be a user of its tenant; set {OWNER}"
                 ))
             })?,
         };
@@ -157,7 +157,10 @@ impl<H: Host> Call<H> {
     /// The caller, unless it is no user of this tenant.
     fn caller_as_owner(&self, tenant: Option<&str>) -> Option<ViewOwner> {
         let principal = &self.conn.principal;
-        (principal.tenant() == tenant)
+        // A user may have the name of a service, or of an operator who visits the tenant.
+        let is_no_user = principal.is_service() || self.conn.is_visitor;
+        let is_stranger = is_no_user && self.broker.config().security.authorize;
+        (principal.tenant() == tenant && !is_stranger)
             .then(|| ViewOwner::new(principal.name(), self.conn.peer.ip()))
     }
 

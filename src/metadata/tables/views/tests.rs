@@ -227,13 +227,24 @@ fn keys_are_added_and_revoked_in_any_spelling() {
         assert_eq!(view.filter.matches_key(Some(b"B")), shows_b);
         assert_eq!(view.owner.user, "alice");
     }
-    let swap = [(Subtract, "C"), (Append, "D")].map(|(op, key)| ConfigEdit {
-        name: KEYS.to_owned(),
-        op,
-        value: Some(key.to_owned()),
-    });
-    assert_eq!(alter(&mut cluster, Alteration::Edit(swap.into())), Ok(()));
-    assert_eq!(cluster.0.view("v").unwrap().configs[KEYS], "D");
+    let repeated = Err(ErrorCode::InvalidRequest);
+    for (edits, expected) in [
+        ([(Subtract, "C"), (Append, "D")], Ok(())),
+        ([(Set, "A,B"), (Subtract, "B")], repeated),
+        ([(Delete, ""), (Append, "A")], repeated),
+        ([(Append, "A"), (Append, "B")], repeated),
+    ] {
+        let edits = edits.map(|(op, keys)| ConfigEdit {
+            name: KEYS.to_owned(),
+            op,
+            value: Some(keys.to_owned()),
+        });
+        let altered = alter(&mut cluster, Alteration::Edit(edits.into()));
+        assert_eq!(altered, expected);
+        assert_eq!(cluster.0.view("v").unwrap().configs[KEYS], "D");
+    }
+    let unset = edit(KEY_PREFIXES, Subtract, "D");
+    assert_eq!(alter(&mut cluster, unset), Err(InvalidConfig));
     let nothing = Alteration::Replace(Vec::new());
     assert_eq!(alter(&mut cluster, nothing), Err(InvalidConfig));
 }
