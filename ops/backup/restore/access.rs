@@ -46,6 +46,8 @@ pub(super) struct NewName<'a> {
     saved: &'a str,
     /// Its name in the cluster.
     name: &'a str,
+    /// For a view, the name of its base in the cluster.
+    base: Option<&'a str>,
 }
 
 /// What this run creates. Internal topics have a protection of their own.
@@ -58,10 +60,12 @@ pub(super) fn created<'t>(
     let topics = targets.iter().filter(is_new).map(|it| NewName {
         saved: &it.saved.name,
         name: &it.name,
+        base: None,
     });
     let views = views.iter().filter(|it| it.is_new()).map(|it| NewName {
         saved: &it.saved.name,
         name: &it.name,
+        base: Some(&it.base),
     });
     topics.chain(views).collect()
 }
@@ -102,18 +106,20 @@ impl Restore<'_> {
         let is_whole = manifest.summary.pattern.is_none();
         if opens == Some(false)
             || self.request.bring.contains(&Part::Acls)
-            || (is_whole && !had_acls)
+            || (is_whole && !had_acls && created.iter().all(|it| it.base.is_none()))
         {
             return Ok(());
         }
         // Only its own cluster is known to have opened a topic that had no ACL.
-        let was_open =
-            is_whole && client.router().cluster_id() == Some(&manifest.summary.cluster_id);
+        let is_home = client.router().cluster_id() == Some(&manifest.summary.cluster_id);
+        let was_open = is_whole && (is_home || !had_acls);
         let saved = SavedAcls::new(&manifest.contents);
         let own = AclSet::new(&rights::acls(client)?);
         let is_exposed = |target: &&NewName<'_>| {
             let stays_closed = if saved.of(target).is_empty() {
-                was_open
+                // A view shows the base as it is now, which may have been closed since.
+                let is_covered = |base| own.of_topic(base).next().is_some();
+                was_open && !target.base.is_some_and(is_covered)
             } else {
                 opens.is_some() || self.has(Part::Acls)
             };

@@ -133,3 +133,17 @@ fn chosen_topics_have_only_the_chosen_views_and_a_time_rewinds_their_groups() {
     new.good("backup restore --from b --no-views");
     assert_eq!(names(&mut new), ["ticks"]);
 }
+
+#[test]
+fn a_view_that_was_open_does_not_open_a_base_that_was_closed_since() {
+    let site = Site::new(PROGRAM);
+    let open = format!("{SECURED} security.allow_everyone_if_no_acl_found=true");
+    let node = with_view(&site, &open);
+    node.back_up();
+    node.good("topic delete mine");
+    node.good("acl create --user=ann --operation=read --topic=ticks");
+    let restore = "backup restore --from b --topic mine";
+    assert!(node.refused(restore).contains("no ACL would cover mine"));
+    node.good("acl create --user=bob --operation=read --topic=mine");
+    node.good(restore);
+}

@@ -120,6 +120,37 @@ fn a_failback_takes_over_the_views_and_moves_their_readers_back() {
     assert_eq!(setting(&old, "late", "view.keys").unwrap(), "C");
 }
 
+#[test]
+fn the_views_of_a_lost_base_stay_until_their_names_are_used_again() {
+    let source = with_ticks("");
+    let mirror = Side::new();
+    for view in ["kept", "reused"] {
+        create_view(&source, view, "A,B");
+    }
+    mirror.link("dr", &source, "");
+    mirror.await_records("reused", &source);
+    source.good("topic delete ticks");
+    source.good("topic create ticks -p 1");
+    create_view(&source, "reused", "C");
+    await_keys(&mirror, "reused", None);
+    mirror.await_note("view kept stays as it was");
+    assert_eq!(mirror.good("topic consume kept").out, "1\n2\n4\n");
+}
+
+#[test]
+fn a_promotion_waits_for_a_view_that_does_not_follow() {
+    let source = with_ticks("security.authorize=true security.allow_everyone_if_no_acl_found=true");
+    let mirror = Side::new();
+    create_view(&source, "mine", "A,B");
+    mirror.link("dr", &source, "");
+    mirror.await_records("mine", &source);
+    source.good("acl create --user=ANONYMOUS --operation=describe --topic=mine");
+    mirror.refuses(
+        "mirror promote dr --timeout 3",
+        "the time is over: view mine does not follow",
+    );
+}
+
 /// Commits an offset in the view `inputs`, together with a record in each of two topics.
 fn consume_exactly_once(side: &Side, offset: i64) {
     let mut client = side.client();

@@ -1,7 +1,8 @@
 //! Follows the source's views of the mirrored topics: new ones, their definitions, and deletions.
 //!
 //! A view grants access, as an ACL does. So the link deletes a copy whose original is gone, while
-//! it keeps the mirror of a deleted topic. A view follows until its base switches.
+//! it keeps the mirror of a deleted topic. The views of such a mirror stay too, for a recovery. A
+//! view follows until its base switches.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -88,7 +89,7 @@ impl<'a> ViewSide<'a> {
     }
 }
 
-/// The mirrors whose source topics still exist, by name.
+/// The link's topics that have not switched, by name.
 type FollowedBases<'a> = BTreeMap<&'a str, &'a MirroredTopic>;
 
 fn base_of<'a>(view: &Topic, bases: &FollowedBases<'a>) -> Option<&'a MirroredTopic> {
@@ -107,6 +108,37 @@ struct ViewComparison<'a> {
 impl ViewComparison<'_> {
     fn is_copy(&self, view: &Topic) -> bool {
         self.copies.get(&*view.name).is_some_and(|it| it.is(view))
+    }
+
+    /// Whether the source no longer has the topic of a mirror, or hides it.
+    fn is_lost(&self, base: &str) -> bool {
+        let at_source = self.source.topics.get(base).map(|it| it.id);
+        at_source != self.bases.get(base).map(|it| it.source.topic_id)
+    }
+
+    /// Gives a copy the definition of its original, or returns a note. It makes one change, because
+    /// a part of it could show more than both definitions do.
+    fn redefine(&self, local: &mut Client, name: &str) -> Result<Option<String>> {
+        let Some(wanted) = self.source.definitions.get(name) else {
+            return Ok(Some(hidden_note(name)));
+        };
+        let Some(present) = self.local.definitions.get(name) else {
+            return Ok(Some(format!("view {name} cannot be described here")));
+        };
+        if present == wanted {
+            return Ok(None);
+        }
+        let names: BTreeSet<&String> = present.keys().chain(wanted.keys()).inserted();
+        let changes = names.into_iter().map(|setting| ConfigChange {
+            name: setting.clone(),
+            operation: wanted
+                .get(setting)
+                .cloned()
+                .map_or(ConfigOperation::Delete, ConfigOperation::Set),
+        });
+        let view = ConfigResource::Topic(name.to_owned());
+        let altered = local.alter_configs(&view, &changes.collect::<Vec<_>>(), false);
+        altered.err().map(|error| note_of(name, error)).transpose()
     }
 
     /// Forgets the copies that are gone. Those of a base that has switched stay, because a
@@ -134,10 +166,7 @@ impl LinkFollower {
         has_acls: bool,
     ) -> Result<Vec<String>> {
         let mirrors = snapshot.topics.iter();
-        let bases: FollowedBases<'_> = mirrors
-            .filter(|it| snapshot.source_topic(it).is_some())
-            .map(|it| (&*it.name, it))
-            .inserted();
+        let bases: FollowedBases<'_> = mirrors.map(|it| (&*it.name, it)).inserted();
         let local = self.local.client()?;
         let local_topics = local.metadata(None)?.topics;
         let stored = CopiedView::read_all(local, &self.link.name)?;
@@ -181,7 +210,8 @@ impl LinkFollower {
         let mut candidates: Vec<&Topic> = comparison.local.views().collect();
         candidates.retain(|it| !comparison.is_copy(it) && self.link.selection.has_topic(&it.name));
         for view in candidates {
-            let Some(base) = base_of(view, &comparison.bases) else {
+            let base = base_of(view, &comparison.bases);
+            let Some(base) = base.filter(|it| !comparison.is_lost(&it.name)) else {
                 continue;
             };
             if !self.views.originals.contains_key(&base.id) {
@@ -214,30 +244,36 @@ impl LinkFollower {
         copies.retain(|it| comparison.is_copy(it) && base_of(it, &comparison.bases).is_some());
         for copy in copies {
             let name = &*copy.name;
-            let source_id = &comparison.copies[name].source_id;
-            let original = comparison.source.counterpart(copy);
-            let outcome = if original.is_some_and(|it| Some(it.id.to_string()) == *source_id) {
-                let Some(wanted) = comparison.source.definitions.get(name) else {
-                    comparison.notes.push(hidden_note(name));
-                    continue;
-                };
-                let present = comparison.local.definitions.get(name);
-                present.map_or(Ok(()), |present| redefine(local, name, present, wanted))
-            } else {
-                let since = missing.remove(name).unwrap_or_else(Instant::now);
-                self.views.missing_since.insert(name.to_owned(), since);
-                // A promotion would leave the copy in place, or lack a new view of its name.
-                self.promotion_blocker = Some(format!(
-                    "view {name} is deleted at the source, and still exists here"
-                ));
-                if since.elapsed() < MISSING_FOR {
-                    continue;
+            let source_id = comparison.copies[name].source_id.as_ref();
+            let failure = match comparison.source.topics.get(name) {
+                Some(listed) if Some(&listed.id.to_string()) == source_id => {
+                    comparison.redefine(local, name)?
                 }
-                let mut outcomes = local.delete_topics(&[name])?.into_iter();
-                outcomes.try_for_each(|(_, outcome)| outcome.map_err(|why| why.of(name)))
+                // The ACLs for this name are now meant for something else.
+                Some(_) => delete_view(local, name)?
+                    .or_else(|| Some(format!("view {name} is replaced at the source"))),
+                None if comparison.is_lost(copy.stored_name()) => {
+                    comparison.notes.push(format!(
+                        "view {name} stays as it was, because the source has lost its base"
+                    ));
+                    None
+                }
+                None => {
+                    let since = missing.remove(name).unwrap_or_else(Instant::now);
+                    self.views.missing_since.insert(name.to_owned(), since);
+                    if since.elapsed() < MISSING_FOR {
+                        Some(format!(
+                            "view {name} is deleted at the source, and goes soon"
+                        ))
+                    } else {
+                        delete_view(local, name)?
+                    }
+                }
             };
-            if let Err(error) = outcome {
-                comparison.notes.push(note_of(name, error)?);
+            // After a promotion, the copy would go on showing what the source has revoked.
+            if let Some(note) = failure {
+                self.promotion_blocker = Some(note.clone());
+                comparison.notes.push(note);
             }
         }
         Ok(())
@@ -256,7 +292,8 @@ impl LinkFollower {
             let own = comparison.local.topics.get(name);
             let is_selected = self.link.selection.has_topic(name);
             let lacks_acls = !has_acls && (self.link.settings.acls || tenant_of(name).is_some());
-            let why = match base_of(view, &comparison.bases) {
+            let base = base_of(view, &comparison.bases);
+            let why = match base.filter(|it| !comparison.is_lost(&it.name)) {
                 _ if own.is_some_and(|it| comparison.is_copy(it)) => continue,
                 None if own.is_some() || !is_selected => continue,
                 None => "its base is not mirrored",
@@ -364,26 +401,11 @@ fn create_view(
     })
 }
 
-/// It makes one change, because a part of it could show more than both definitions do.
-fn redefine(
-    local: &mut Client,
-    name: &str,
-    present: &ViewDefinition,
-    wanted: &ViewDefinition,
-) -> Result<(), ClientError> {
-    if present == wanted {
-        return Ok(());
-    }
-    let names: BTreeSet<&String> = present.keys().chain(wanted.keys()).inserted();
-    let changes = names.into_iter().map(|setting| ConfigChange {
-        name: setting.clone(),
-        operation: wanted
-            .get(setting)
-            .cloned()
-            .map_or(ConfigOperation::Delete, ConfigOperation::Set),
-    });
-    let view = ConfigResource::Topic(name.to_owned());
-    local.alter_configs(&view, &changes.collect::<Vec<_>>(), false)
+/// Returns a note if the cluster refuses.
+fn delete_view(local: &mut Client, name: &str) -> Result<Option<String>> {
+    let mut outcomes = local.delete_topics(&[name])?.into_iter();
+    let refusal = outcomes.find_map(|(_, outcome)| outcome.err());
+    refusal.map(|why| note_of(name, why.of(name))).transpose()
 }
 
 fn hidden_note(name: &str) -> String {
