@@ -188,7 +188,7 @@ fn find_in(tmpfs: &Path, id: u64, owner: &Path) -> io::Result<Option<MappedMemor
             match copy_to(of_copy, owner, &map) {
                 Ok(copy) => return Ok(Some(copy)),
                 Err(error) => {
-                    tracing::warn!(file = %path.display(), %error, "a crash buffer can't be copied for this copy of its data directory, so a crash during this start counts as a power failure")
+                    tracing::warn!(file = %path.display(), %error, "a crash buffer can't be copied for this copy of its data directory, so a crash during this start counts as a power failure");
                 }
             }
         }

@@ -11,6 +11,7 @@ use super::adopting::{until, writing_once};
 use super::scrubbing::flip;
 use super::*;
 use crate::config::AdoptionRules;
+use crate::lane::tables::LiveTable;
 use crate::offline::tests::SoleOwner;
 use crate::offline::{self, Depth};
 use crate::samples::{WRITE_ONCE, place};
@@ -370,7 +371,7 @@ async fn lose_an_index_and_members(dir: PathBuf, damaged: &[usize]) {
     };
     let damaged_entries = || {
         let state = lane.state.borrow();
-        let all = state.tables.iter().flat_map(|live| live.entries());
+        let all = state.tables.iter().flat_map(LiveTable::entries);
         let is_damaged = |id| damaged.iter().any(|number| members[*number].id() == id);
         all.filter(|entry| is_damaged(entry.id)).collect::<Vec<_>>()
     };
