@@ -35,9 +35,12 @@ const SCANNED_BYTES_MAX: usize = 2 << 30;
 /// `FetchLatest` begins no further partition after it has scanned or found this much. The client
 /// asks again for the others, once it has paid.
 const ENOUGH_SCANNED_BYTES: usize = 64 << 20;
-const ENOUGH_FOUND_BYTES: usize = 4 << 20;
+const ENOUGH_FOUND_BYTES: usize = 256 << 10;
 /// The same for the number of partitions. They are encoded in one step.
 const ENOUGH_PARTITIONS: usize = 256;
+/// A search that finds more begins again, in its core's turn for large responses. So small calls
+/// never wait for a large one, and many large ones need the memory of one.
+const SMALL_FOUND_BYTES_MAX: usize = 1 << 20;
 /// The partitions that `LookupKey` searches at a time. Each may hold a record until all have
 /// answered.
 const PARTITIONS_AT_ONCE: usize = 16;
@@ -63,12 +66,25 @@ pub(crate) async fn fetch_latest(
     let mut scanned_bytes = 0;
     let mut found_bytes = 0;
     let mut steps = Steps::default();
+    let mut turn = None;
     for index in request.partitions.iter().take(ENOUGH_PARTITIONS) {
         if scanned_bytes >= ENOUGH_SCANNED_BYTES || found_bytes >= ENOUGH_FOUND_BYTES {
             break;
         }
         steps.next().await;
-        let found = search.in_partition(call, index).await;
+        call.response_room().await;
+        let mut found = search
+            .in_partition(call, index, SMALL_FOUND_BYTES_MAX)
+            .await;
+        if let Ok(small) = &found
+            && matches!(small.hits, Err(SearchFailure::FoundLimit))
+        {
+            scanned_bytes += small.scanned_bytes;
+            if turn.is_none() {
+                turn = Some(call.large_response_turn().await);
+            }
+            found = search.in_partition(call, index, usize::MAX).await;
+        }
         if let Ok(found) = &found {
             scanned_bytes += found.scanned_bytes;
             found_bytes += found.found_bytes;
@@ -322,8 +338,16 @@ impl TopicSearch {
         })
     }
 
-    async fn in_partition(&self, call: &Call, index: i32) -> Result<FoundKeys, ErrorCode> {
-        let mut answers = call.ask_each(vec![self.question(index)?]).await;
+    /// Searches one partition. `found_bytes_max` may lower the limit.
+    async fn in_partition(
+        &self,
+        call: &Call,
+        index: i32,
+        found_bytes_max: usize,
+    ) -> Result<FoundKeys, ErrorCode> {
+        let mut question = self.question(index)?;
+        question.limits.found_bytes_max = found_bytes_max.min(self.limits.found_bytes_max);
+        let mut answers = call.ask_each(vec![question]).await;
         answers.pop().expect("each question has an answer")
     }
 }

@@ -26,6 +26,8 @@ pub(crate) struct ResponseMemory {
     /// The fetches that wait for room. Only the first one is woken.
     waiting: Rc<Line>,
     freed: Notify,
+    /// The requests that build a large response while they yield. Only the first one does so.
+    pub(crate) builders: Rc<Line>,
 }
 
 impl ResponseMemory {
@@ -39,6 +41,7 @@ impl ResponseMemory {
             view_bytes: fetcher.limit_views(view_bytes_max(bytes_max), decompressed_bytes_max),
             waiting: Rc::default(),
             freed: Notify::new(),
+            builders: Rc::default(),
         }
     }
 

@@ -153,13 +153,14 @@ fn the_latest_of_a_view_is_what_its_consumer_has() {
 
 #[test]
 fn an_answer_beyond_its_limit_is_refused_whole() {
-    let faces = Faces::of_one("limits.request_memory_bytes_max=3145728");
+    let faces = Faces::of_one("limits.request_memory_bytes_max=6291456");
     faces.good("topic create t -p 1 --set key.index=true");
     for key in ["a", "b", "c"] {
-        write(&faces, &format!("{key}={}", "v".repeat(400_000)));
+        write(&faces, &format!("{key}={}", "v".repeat(800_000)));
     }
     let refused = faces.http.bare(413, "GET /topics/t/latest").to_string();
     assert!(refused.contains("ask for fewer keys"), "{refused}");
+    // Two records are too large for a search without a turn.
     let fewer = faces.http.get("/topics/t/latest?keys=a,c");
     assert_eq!(column(&fewer, "key"), json!(["a", "c"]));
 }

@@ -9,6 +9,7 @@ use streambus_metadata::NodeId;
 use streambus_proto::in_process::Reporter;
 use streambus_settings::Config;
 use streambus_shards::CoreId;
+use streambus_shards::sync::Place;
 use streambus_telemetry::{CoreMetrics, Health, Registry};
 
 use super::Call;
@@ -88,6 +89,22 @@ impl Call {
     /// The room that they leave.
     pub(crate) fn responses(&self) -> &ResponseMemory {
         &self.broker.responses
+    }
+
+    /// Waits while unsent responses have used up their memory.
+    pub async fn response_room(&self) {
+        if self.responses().is_exhausted() {
+            self.responses().room().await;
+        }
+    }
+
+    /// Waits until this request may build a large response. Nothing counts that memory yet, so only
+    /// one request of a core may. Hold the turn until the handler returns.
+    pub async fn large_response_turn(&self) -> Place {
+        let turn = self.responses().builders.join();
+        turn.first().await;
+        self.response_room().await;
+        turn
     }
 
     /// Whether the node stops.
