@@ -207,9 +207,9 @@ pub(crate) async fn prices(cluster: &Cluster, mut show: impl FnMut(String)) -> T
     for (symbol, trade) in &latest.records {
         show(line(symbol, trade.offset, trade.value.as_deref()));
     }
-    let mut live = cluster.consumer(ConsumerOptions::after(&latest))?;
+    let mut consumer = cluster.consumer(ConsumerOptions::after(&latest))?;
     loop {
-        let trade = live.recv().await?;
+        let trade = consumer.recv().await?;
         let symbol = trade.key().unwrap_or_default();
         show(line(symbol, trade.offset(), trade.value()));
     }

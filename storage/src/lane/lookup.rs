@@ -117,6 +117,9 @@ fn identity(partition: &Partition) -> LogIdentity {
     (partition.created_sequence, partition.truncations)
 }
 
+/// The end of each key's newest noted batch, and the key's hash, in ascending order.
+type NotedKeys = Vec<(Offset, u128)>;
+
 /// The page of a filter that was read last, with its position. Sorted keys come page by page.
 type LastPage = Option<(u64, Buf)>;
 
@@ -224,13 +227,12 @@ impl<O: SearchOwner> KeySearch<O> {
         self.scan_memory(log, Offset(0)).await
     }
 
-    /// The offsets that earlier searches have noted. With them, the end of the newest batch there
-    /// of each sought key that has one, in ascending order.
-    fn noted_batches(&self, log: LogAtStart) -> Option<(Range<Offset>, Vec<(Offset, u128)>)> {
+    /// The offsets that earlier searches have noted. With them, the sought keys that occur there.
+    fn noted_batches(&self, log: LogAtStart) -> Option<(Range<Offset>, NotedKeys)> {
         let recent = self.lane.recent_keys.borrow();
         let notes = recent.get(self.scope.partition, log.identity)?;
         let missing = self.scan.missing()?.iter();
-        let mut candidates: Vec<(Offset, u128)> = missing
+        let mut candidates: NotedKeys = missing
             .filter_map(|hash| Some((notes.key_end(*hash)?, *hash)))
             .collect();
         candidates.sort_unstable();
@@ -264,7 +266,7 @@ impl<O: SearchOwner> KeySearch<O> {
         &mut self,
         log: LogAtStart,
         floor: Offset,
-        mut candidates: Vec<(Offset, u128)>,
+        mut candidates: NotedKeys,
     ) -> Result<(), SearchError> {
         // The keys whose noted batch is behind the search. If a key's record there did not count,
         // any earlier batch may have one that does.

@@ -225,7 +225,7 @@ pub(super) async fn finish(scene: &Rc<Scene>) -> Option<Breach> {
             }
         }
     };
-    let called = timeout(PASS_LIMIT, scene.world.spawn_on(host, calling)).await;
+    let ended = timeout(PASS_LIMIT, scene.world.spawn_on(host, calling)).await;
     let stuck = || Breach::liveness("the latest records of keys are not returned".to_owned());
-    called.is_err().then(stuck)
+    ended.is_err().then(stuck)
 }

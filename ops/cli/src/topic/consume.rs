@@ -44,6 +44,7 @@ const OUTPUT_BYTES: usize = 64 << 10;
 /// Read records up to the current end. With --count or --follow, continue with new records.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "consume")]
+#[allow(clippy::struct_excessive_bools, reason = "they are flags")]
 pub(super) struct Consume {
     /// the topic's name
     #[argh(positional)]
