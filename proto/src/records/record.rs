@@ -35,8 +35,11 @@ impl<'a> Record<'a> {
     /// batch is unknown here, so its offset and its timestamp are only the deltas.
     ///
     /// # Errors
-    /// [`RecordsError::Corrupt`].
-    pub fn split_first(bytes: &'a [u8]) -> Result<(Record<'a>, &'a [u8]), RecordsError> {
+    /// [`RecordsError::Corrupt`], or [`RecordsError::Invalid`] above `headers_max` headers.
+    pub fn split_first(
+        bytes: &'a [u8],
+        headers_max: usize,
+    ) -> Result<(Record<'a>, &'a [u8]), RecordsError> {
         let mut records = RecordIter {
             cursor: Cursor::new(bytes),
             left: 1,
@@ -45,7 +48,7 @@ impl<'a> Record<'a> {
             base_timestamp: 0,
             append_time: None,
         };
-        let record = records.read()?;
+        let record = records.read(headers_max)?;
         Ok((record, records.cursor.rest()))
     }
 }
@@ -90,11 +93,14 @@ impl<'a> Headers<'a> {
         })
     }
 
-    fn read(cursor: &mut Cursor<'a>) -> Result<Self, RecordsError> {
+    fn read(cursor: &mut Cursor<'a>, count_max: usize) -> Result<Self, RecordsError> {
         let count = cursor.length()?;
         let bytes = cursor.rest();
         if count > bytes.len() / HEADER_BYTES_MIN {
             return Err(RecordsError::Corrupt("more headers than bytes for them"));
+        }
+        if count > count_max {
+            return Err(RecordsError::Invalid("too many headers in one record"));
         }
         for _ in 0..count {
             read_header(cursor)?;
@@ -153,7 +159,7 @@ impl<'a> RecordIter<'a> {
         reason = "a call for each record slows consumers"
     )]
     #[inline(always)]
-    fn read(&mut self) -> Result<Record<'a>, RecordsError> {
+    fn read(&mut self, headers_max: usize) -> Result<Record<'a>, RecordsError> {
         let length = self.cursor.length()?;
         let mut record = Cursor::new(self.cursor.take(length)?);
         record.byte()?; // A record's attributes: eight bits, none of them in use.
@@ -161,7 +167,7 @@ impl<'a> RecordIter<'a> {
         let offset_delta = record.varint()?;
         let key = record.nullable_bytes()?;
         let value = record.nullable_bytes()?;
-        let headers = Headers::read(&mut record)?;
+        let headers = Headers::read(&mut record, headers_max)?;
         let created = self.base_timestamp.wrapping_add(timestamp_delta);
         Ok(Record {
             offset: Offset(self.base_offset.0.wrapping_add(i64::from(offset_delta))),
@@ -187,7 +193,7 @@ impl<'a> Iterator for RecordIter<'a> {
             return (!clean).then_some(Err(RecordsError::Corrupt("bytes after the last record")));
         }
         self.left -= 1;
-        let record = self.read();
+        let record = self.read(usize::MAX);
         self.done = record.is_err();
         Some(record)
     }

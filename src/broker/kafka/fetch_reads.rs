@@ -27,6 +27,8 @@ pub(crate) struct FetchReads {
     pub(crate) waits: Vec<AwaitItem>,
     /// Whether one of `items` reads a view.
     pub(crate) has_views: bool,
+    /// The memory for a first record of a view that is larger than any batch of its topic.
+    pub(crate) view_record_bytes: usize,
     /// The topic that was resolved last.
     pub(crate) topic: Option<ReadableTopic>,
 }
@@ -37,6 +39,7 @@ impl FetchReads {
         clear(&mut self.keys);
         clear(&mut self.items);
         clear(&mut self.outcomes);
+        self.view_record_bytes = 0;
     }
 
     pub(crate) fn clear_waits(&mut self) {

@@ -21,6 +21,8 @@ const HASHES_PER_RECORD: usize = 4;
 const RECORD_MEMORY_BYTES: usize = 64;
 /// This many records are always allowed in a batch. An uncompressed batch of 1 MiB has fewer.
 const RECORDS_ALLOWED: usize = 150_000;
+/// The most headers of a record. Reading a record walks all of them, and cannot be interrupted.
+const HEADERS_MAX: usize = 10_000;
 
 /// Counts work, in units of about 50 ns. The caller yields when enough has come together. A clock
 /// would stand still in a simulation, so that other tasks would never run between the steps.
@@ -32,6 +34,13 @@ impl Effort {
     const DECOMPRESSOR: usize = 200;
     const DECOMPRESSED_BYTES_PER_UNIT: usize = 32;
     const COPIED_BYTES_PER_UNIT: usize = 128;
+    const HEADERS_PER_UNIT: usize = 4;
+    /// A step ends once it has taken this much. A block of ordinary records fits.
+    const STEP_MAX: usize = 2 * BLOCK_RECORDS;
+
+    fn count_record(&mut self, record: &Record<'_>) {
+        self.0 += 1 + record.headers.len() / Effort::HEADERS_PER_UNIT;
+    }
 
     pub(super) fn count_copy(&mut self, bytes: usize) {
         self.0 += 1 + bytes / Effort::COPIED_BYTES_PER_UNIT;
@@ -120,6 +129,17 @@ pub struct SearchResults {
     candidates: Vec<usize>,
     /// What the last search has found, in the order of the log.
     pub found: Vec<MatchedRecord>,
+}
+
+/// What has come of a search in an index.
+#[derive(PartialEq, Eq)]
+enum IndexSearch {
+    /// The candidates are known.
+    Done,
+    /// The index needs a further step.
+    Unfinished,
+    /// Each record must be compared.
+    Unindexed,
 }
 
 impl DecodedBatches {
@@ -235,24 +255,43 @@ impl DecodedBatches {
         let block = window.records.start / BLOCK_RECORDS;
         let end = window.records.end.min((block + 1) * BLOCK_RECORDS);
         let records = window.records.start..end;
-        window.records.start = end;
         let SearchResults { candidates, found } = matches;
         candidates.clear();
-        let hashes: usize = filter.probes().iter().map(Probe::hash_count).sum();
-        let is_indexed = hashes < records.len() * HASHES_PER_RECORD
-            && (filter.probes().iter())
-                .all(|probe| self.look_up(probe, &records, candidates, effort));
-        if is_indexed {
-            candidates.sort_unstable();
-            candidates.dedup();
-        } else {
-            candidates.clear();
-            candidates.extend(records);
-        }
-        effort.0 += 1 + 2 * candidates.len();
         found.clear();
-        for entry in candidates.iter().map(|number| self.records[*number]) {
-            let bytes = match entry.read(&self.bytes) {
+        let hashes: usize = filter.probes().iter().map(Probe::hash_count).sum();
+        let mut indexed = IndexSearch::Unindexed;
+        if hashes < records.len() * HASHES_PER_RECORD {
+            for probe in filter.probes() {
+                indexed = self.look_up(probe, &records, candidates, effort);
+                if indexed != IndexSearch::Done {
+                    break;
+                }
+            }
+        }
+        match indexed {
+            IndexSearch::Unfinished => return,
+            IndexSearch::Done => {
+                candidates.sort_unstable();
+                candidates.dedup();
+            }
+            IndexSearch::Unindexed => {
+                candidates.clear();
+                candidates.extend(records);
+            }
+        }
+        window.records.start = end;
+        effort.0 += 1;
+        // The caller copies what is found, so that counts for the length of the step too.
+        let mut effort_max = effort.0 + Effort::STEP_MAX;
+        for number in candidates.iter().copied() {
+            if effort.0 >= effort_max {
+                window.records.start = number;
+                return;
+            }
+            let entry = self.records[number];
+            let read = entry.read(&self.bytes, effort);
+            effort.0 += 1;
+            let bytes = match read {
                 Some((record, bytes)) if filter.matches(&record) => Some(bytes),
                 Some(_) => continue,
                 None => None,
@@ -260,23 +299,25 @@ impl DecodedBatches {
             if planted::on("hide-the-markers-of-a-view") && bytes.is_none() {
                 continue;
             }
-            found.push(MatchedRecord {
+            let matched = MatchedRecord {
                 batch: entry.batch as usize,
                 offset_delta: entry.offset_delta,
                 bytes,
-            });
+            };
+            let copy = matched.counted_bytes() / Effort::COPIED_BYTES_PER_UNIT;
+            effort_max = effort_max.saturating_sub(copy);
+            found.push(matched);
         }
     }
 
     /// Adds the records that the probe finds to `candidates`. `records` are within one block.
-    /// Returns `false` if that block has no room for the probe's index.
     fn look_up(
         &mut self,
         probe: &Probe,
         records: &Range<usize>,
         candidates: &mut Vec<usize>,
         effort: &mut Effort,
-    ) -> bool {
+    ) -> IndexSearch {
         let block = records.start / BLOCK_RECORDS;
         let first = block * BLOCK_RECORDS;
         if self.indexes.len() <= block {
@@ -286,7 +327,7 @@ impl DecodedBatches {
         let known = indexes.iter().position(|it| it.column == probe.column);
         let number = known.unwrap_or(indexes.len());
         if number == INDEXES_MAX {
-            return false;
+            return IndexSearch::Unindexed;
         }
         let bytes_before = known.map_or(0, |number| indexes[number].memory_bytes());
         if known.is_none() {
@@ -294,16 +335,22 @@ impl DecodedBatches {
         }
         let index = &mut indexes[number];
         let missing = self.records.get(first + index.record_count()..records.end);
+        let effort_max = effort.0 + Effort::STEP_MAX;
         for entry in missing.unwrap_or_default() {
-            let read = entry.read(&self.bytes);
+            let read = entry.read(&self.bytes, effort);
             index.push(read.map_or(ALWAYS, |(record, _)| probe.column.hash_of(&record)));
-            effort.0 += 1;
+            if effort.0 >= effort_max {
+                break;
+            }
         }
         self.index_bytes += index.memory_bytes() - bytes_before;
+        if first + index.record_count() < records.end {
+            return IndexSearch::Unfinished;
+        }
         effort.0 += probe.hash_count();
         let within = records.start - first..records.end - first;
         index.find(probe, &within, |number| candidates.push(first + number));
-        true
+        IndexSearch::Done
     }
 
     /// A batch as stored.
@@ -339,10 +386,11 @@ impl DecodedBatches {
 
 impl RecordEntry {
     /// The record and its place in `bytes`. `None` for a control batch.
-    fn read(self, bytes: &[u8]) -> Option<(Record<'_>, Range<usize>)> {
+    fn read<'b>(self, bytes: &'b [u8], effort: &mut Effort) -> Option<(Record<'b>, Range<usize>)> {
         let position = self.position?.get() as usize;
-        let split = Record::split_first(&bytes[position..]);
+        let split = Record::split_first(&bytes[position..], HEADERS_MAX);
         let (record, rest) = split.expect("it was checked when its batch was decoded");
+        effort.count_record(&record);
         Some((record, position..bytes.len() - rest.len()))
     }
 }
@@ -388,7 +436,7 @@ impl<'a> BatchDecoder<'a> {
         }
         let is_plain = batch.codec()? == Codec::None || batch.body().is_empty();
         let position = decoded.bytes.len();
-        let mut decoder = BatchDecoder {
+        let mut begun = BatchDecoder {
             batch,
             position,
             first_record: decoded.records.len(),
@@ -399,11 +447,11 @@ impl<'a> BatchDecoder<'a> {
             last_offset_delta: -1,
         };
         if !is_plain && !batch.attributes().is_control() {
-            decoder.decompressor = Some(batch.decompression(limits)?);
-            decoder.next_position = position + stored.len();
+            begun.decompressor = Some(batch.decompression(limits)?);
+            begun.next_position = position + stored.len();
             effort.0 += Effort::DECOMPRESSOR;
         }
-        Ok(decoder)
+        Ok(begun)
     }
 
     /// Does the next step. After [`Progress::Done`], `decoded` has the batch.
@@ -477,10 +525,13 @@ impl<'a> BatchDecoder<'a> {
         effort: &mut Effort,
     ) -> Result<Progress, RecordsError> {
         let batch = narrow(decoded.batches.len());
-        let count = self.records_left.min(BLOCK_RECORDS);
+        let effort_max = effort.0 + Effort::STEP_MAX;
         let last_allowed = self.batch.last_offset_delta();
-        for _ in 0..count {
-            let (record, rest) = Record::split_first(&decoded.bytes[self.next_position..])?;
+        while self.records_left > 0 && effort.0 < effort_max {
+            let unread = &decoded.bytes[self.next_position..];
+            let (record, rest) = Record::split_first(unread, HEADERS_MAX)?;
+            effort.count_record(&record);
+            self.records_left -= 1;
             let offset_delta = record.offset_delta;
             if offset_delta <= self.last_offset_delta || offset_delta > last_allowed {
                 return Err(RecordsError::Invalid("offsets of records out of order"));
@@ -493,8 +544,6 @@ impl<'a> BatchDecoder<'a> {
             self.last_offset_delta = offset_delta;
             self.next_position = decoded.bytes.len() - rest.len();
         }
-        effort.0 += count;
-        self.records_left -= count;
         if self.records_left > 0 {
             return Ok(Progress::More);
         }

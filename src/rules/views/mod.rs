@@ -22,7 +22,8 @@ mod text;
 pub use decoded::{BatchDecoder, DecodedBatches, Effort, MatchedRecord, ScanWindow, SearchResults};
 pub use filter::Filter;
 pub use selection::{
-    MARKER_BYTES, SelectedRecords, Selection, SelectionBounds, SelectionEnd, VIEW_PRODUCER,
+    MARKER_BYTES, RECORD_BYTES_MAX, SelectedRecords, Selection, SelectionBounds, SelectionEnd,
+    VIEW_PRODUCER,
 };
 pub use text::{
     ENTRIES_MAX, ENTRY_BYTES_MAX, FilterError, FilterText, HEADER, HEADER_VALUES, KEY_PREFIXES,

@@ -15,6 +15,9 @@ use super::filter::Filter;
 pub const VIEW_PRODUCER: ProducerId = ProducerId(i64::MAX - 1);
 /// The size of such a marker.
 pub const MARKER_BYTES: usize = 78;
+/// The largest record that is taken out of a smaller batch. It is copied without a yield, and sent
+/// uncompressed to a client that expects no more than the size of a batch.
+pub const RECORD_BYTES_MAX: usize = 8 << 20;
 
 /// Which offsets a response may have, and how large it may be.
 #[derive(Clone, Copy, Debug)]
@@ -27,6 +30,8 @@ pub struct SelectionBounds {
     pub bytes_max: usize,
     /// Whether the first record may exceed `bytes_max`.
     pub whole_first: bool,
+    /// The memory that is reserved for such a first record.
+    pub first_bytes_max: usize,
 }
 
 /// Why a selection takes no further record.
@@ -36,6 +41,10 @@ pub enum SelectionEnd {
     Full,
     /// The next one is before the log start, so the consumer has missed it.
     Deleted,
+    /// The first one needs this much memory, which is more than is reserved.
+    Unreserved(usize),
+    /// The next one is above [`RECORD_BYTES_MAX`].
+    TooLarge,
 }
 
 /// The last offset of the batches that were scanned to their ends.
@@ -144,26 +153,40 @@ impl Selection {
         if self.excerpt.as_ref().is_some_and(|it| it.1 != found.batch) {
             self.end_excerpt(decoded);
         }
-        let bytes = match &found.bytes {
-            Some(bytes) => decoded.record_bytes(bytes.clone()),
-            None => original.as_bytes(),
+        let stored = original.as_bytes();
+        let is_alone = original.record_count() == 1 && offset == original.last_offset();
+        // The record, unless the stored batch is sent in its place.
+        let record = found.bytes.clone().map(|it| decoded.record_bytes(it));
+        let record = record.filter(|it| !is_alone || stored.len() > BATCH_BYTES_MIN + it.len());
+        let added = match record {
+            Some(it) if it.len() > RECORD_BYTES_MAX.max(stored.len()) => {
+                return Err(SelectionEnd::TooLarge);
+            }
+            Some(it) if self.excerpt.is_none() => BATCH_BYTES_MIN + it.len(),
+            Some(it) => it.len(),
+            None => stored.len(),
         };
         let out = &mut self.selected.batches;
-        let begins_excerpt = found.bytes.is_some() && self.excerpt.is_none();
-        let added = bytes.len() + usize::from(begins_excerpt) * BATCH_BYTES_MIN;
-        let fits = out.len() + added + MARKER_BYTES <= self.bounds.bytes_max;
-        let may_exceed = self.bounds.whole_first && out.is_empty();
-        if !fits && !may_exceed {
-            return Err(SelectionEnd::Full);
+        let needed = out.len() + added + MARKER_BYTES;
+        if needed > self.bounds.bytes_max {
+            if !self.bounds.whole_first || !out.is_empty() {
+                return Err(SelectionEnd::Full);
+            }
+            if needed > self.bounds.first_bytes_max {
+                return Err(SelectionEnd::Unreserved(needed));
+            }
         }
-        if found.bytes.is_some() {
+        if let Some(record) = record {
             let begin = || (BatchExcerpt::begin(&original, out), found.batch);
             let (excerpt, _) = self.excerpt.get_or_insert_with(begin);
-            excerpt.push(bytes, found.offset_delta, out);
+            excerpt.push(record, found.offset_delta, out);
+        } else {
+            out.extend_from_slice(stored);
+        }
+        if found.bytes.is_some() {
             self.selected.record_count += 1;
         } else {
-            out.extend_from_slice(bytes);
-            self.selected.marker_bytes += bytes.len();
+            self.selected.marker_bytes += added;
         }
         effort.count_copy(added);
         self.selected.next_offset = offset.next();
@@ -190,9 +213,11 @@ impl Selection {
             });
         }
         let until = self.position();
-        if window.from < until {
+        // A transaction without its marker would hide the later records of its producer.
+        let from = window.from.max(self.bounds.log_start);
+        if from < until {
             let aborted = decoded.aborted().iter();
-            let concerned = aborted.filter(|it| it.concerns(window.from, until));
+            let concerned = aborted.filter(|it| it.concerns(from, until));
             self.selected.aborted.extend(concerned);
         }
     }

@@ -26,8 +26,8 @@ fn keys_filter(keys: &str) -> Filter {
 fn decode_into(decoded: &mut DecodedBatches, batch: &[u8]) -> Result<(), RecordsError> {
     let effort = &mut Effort::default();
     let limits = DecompressLimits::default();
-    let mut decoder = BatchDecoder::new(BatchView::whole(batch)?, limits, decoded, effort)?;
-    while decoder.step(decoded, effort)? == Progress::More {}
+    let mut steps = BatchDecoder::new(BatchView::whole(batch)?, limits, decoded, effort)?;
+    while steps.step(decoded, effort)? == Progress::More {}
     Ok(())
 }
 
@@ -45,6 +45,7 @@ fn bounds(from: Offset, bytes_max: usize) -> SelectionBounds {
         log_start: Offset(0),
         bytes_max,
         whole_first: true,
+        first_bytes_max: 1 << 20,
     }
 }
 
@@ -212,7 +213,7 @@ fn fetches_of_any_size_return_what_a_reader_of_the_base_keeps() {
         let mut decoded = decode(Offset(0), early);
         // The index that this builds must grow with the batches that follow.
         let first = random_filter(random);
-        select(&mut decoded, &first, bounds(Offset(0), 1 << 20), 1 << 20);
+        let _ = select(&mut decoded, &first, bounds(Offset(0), 1 << 20), 1 << 20);
         decoded.append(&decode(decoded.offsets().end, late));
         let end = decoded.offsets().end;
         let stored = log.concat();
@@ -293,6 +294,91 @@ fn aborted_transactions_are_listed_once_if_they_reach_into_the_response() {
     assert_eq!(end, Err(SelectionEnd::Full));
     assert_eq!(selected.next_offset, Offset(6));
     assert_eq!(selected.aborted, [aborted(2, 9)]);
+}
+
+#[test]
+fn a_transaction_whose_marker_is_deleted_is_not_listed() {
+    let log = [keyed_batch(Codec::None, 0, &["b", "b", "a"])];
+    let mut decoded = decode(Offset(0), &log);
+    decoded.finish(vec![AbortedTransaction {
+        producer_id: ProducerId(1),
+        first_offset: Offset(0),
+        last_offset: Offset(1),
+        last_stable_offset: Offset(2),
+    }]);
+    let limits = SelectionBounds {
+        log_start: Offset(2),
+        ..bounds(Offset(0), 9_999)
+    };
+    let (selected, ..) = select(&mut decoded, &keys_filter("a"), limits, 9_999);
+    assert_eq!((selected.record_count, selected.aborted), (1, Vec::new()));
+}
+
+#[test]
+fn a_large_record_is_copied_only_into_reserved_memory_and_up_to_a_limit() {
+    let large = |bytes: usize, keys: &[&str]| {
+        let mut builder = BatchBuilder::new(Codec::Lz4);
+        for (key, bytes) in keys.iter().zip([bytes, 1]) {
+            builder.push(&NewRecord {
+                key: Some(key.as_bytes()),
+                value: Some(&vec![0; bytes]),
+                ..NewRecord::default()
+            });
+        }
+        builder.build()
+    };
+    let fetch = |batch: &[u8], first_bytes_max| {
+        let mut decoded = decode(Offset(0), &[batch.to_vec()]);
+        let limits = SelectionBounds {
+            first_bytes_max,
+            ..bounds(Offset(0), 1)
+        };
+        let (selected, end, _) = select(&mut decoded, &keys_filter("a"), limits, 0);
+        (selected.batches, end)
+    };
+    let batch = large(2 << 20, &["a", "b"]);
+    let (sent, Err(SelectionEnd::Unreserved(needed))) = fetch(&batch, 1 << 20) else {
+        panic!("it is copied without a reservation");
+    };
+    assert_eq!((sent.len(), fetch(&batch, needed).0.len()), (0, needed));
+    let batch = large(RECORD_BYTES_MAX, &["a", "b"]);
+    assert_eq!(fetch(&batch, usize::MAX).1, Err(SelectionEnd::TooLarge));
+    let alone = large(RECORD_BYTES_MAX, &["a"]);
+    assert!(fetch(&alone, 1 << 20).0 == alone);
+}
+
+#[test]
+fn records_with_many_headers_take_many_steps_or_are_refused() {
+    let with_headers = |records, count| {
+        let mut builder = BatchBuilder::new(Codec::None);
+        let value = Some(&b"v"[..]);
+        let headers = vec![Header { key: b"h", value }; count];
+        for _ in 0..records {
+            builder.push(&NewRecord {
+                headers: &headers,
+                ..NewRecord::default()
+            });
+        }
+        builder.build()
+    };
+    let mut decoded = decode(Offset(0), &[]);
+    assert!(decode_into(&mut decoded, &with_headers(1, 10_001)).is_err());
+    decode_into(&mut decoded, &with_headers(10, 10_000)).unwrap();
+    let text = FilterText {
+        header: Some("h"),
+        header_values: Some("v"),
+        ..FilterText::default()
+    };
+    let filter = Filter::parse(text).unwrap();
+    let mut window = decoded.window(Offset(0), END, 0).unwrap();
+    let mut results = SearchResults::default();
+    let mut found = Vec::new();
+    while !window.is_scanned() {
+        decoded.search(&mut window, &filter, &mut results, &mut Effort::default());
+        found.push(results.found.len());
+    }
+    // Each step indexes or compares two records.
+    assert_eq!(found, [0, 0, 0, 0, 2, 2, 2, 2, 2]);
 }
 
 #[test]

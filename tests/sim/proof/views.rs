@@ -328,6 +328,29 @@ fn a_batch_that_cannot_be_decoded_is_an_error_after_the_records_before_it() {
 }
 
 #[test]
+fn a_record_that_is_larger_than_any_batch_is_decoded_once_and_returned() {
+    with_view(&[], async |desk| {
+        let mut builder = BatchBuilder::new(Codec::Lz4);
+        for (key, bytes) in [(b"b", 1), (b"a", 3 << 19), (b"b", 1)] {
+            builder.push(&NewRecord {
+                timestamp: wall_ms(),
+                key: Some(key),
+                value: Some(&vec![7; bytes]),
+                headers: &[],
+            });
+        }
+        let large = builder.build();
+        let to = TopicPartition::new(TOPIC, 0);
+        desk.client.produce_batch(&to, &large).await.unwrap();
+        for _ in 0..2 {
+            assert_eq!(summary(&desk.read(VIEW, 0).await), (vec![1], 3));
+        }
+        let decoded = desk.metric("view_decoded_bytes_total").await;
+        assert_eq!(decoded, large.len() as u64);
+    });
+}
+
+#[test]
 fn one_fetch_follows_a_base_and_the_quiet_partitions_of_its_view() {
     with_view(&[], async |desk| {
         let reader = connect(&desk.rig).await;

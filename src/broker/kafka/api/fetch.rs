@@ -297,9 +297,7 @@ async fn read_enough(
         scope.refresh(fetches.sessions(), index);
         let limit = read_once(call, &scope.plan.wanted, options, reads).await;
         figures.read_ns.record(nanos(clock.lap()));
-        if reads.has_views && views::are_outdated(call, &scope.plan.wanted, reads, index) {
-            let scanned_bytes = views::hidden_bytes(&reads.outcomes);
-            call.payments().pay_fetch(scanned_bytes);
+        if reads.has_views && views::must_read_again(call, &scope.plan.wanted, reads, index) {
             continue;
         }
         if limit.is_exhausted && room::is_lacking(&reads.outcomes) {
@@ -529,13 +527,14 @@ async fn resolve_reads(
         items,
         topic,
         has_views,
+        view_record_bytes,
         ..
     } = reads;
     keys.clear();
     keys.reserve(wanted.len());
     items.clear();
     *has_views = false;
-    let mut batch_bytes_max = 0;
+    let mut batch_bytes_max = *view_record_bytes;
     let mut steps = Steps::default();
     let is_denied = options.is_follower
         && call
@@ -561,7 +560,7 @@ async fn resolve_reads(
                 replica: options.replica(call.fetches(), key),
                 reader: options.reader,
                 current_leader_epoch: wanted.current_leader_epoch,
-                view: topic.filter.as_ref().map(|it| views::read_of(call, it)),
+                view: (topic.filter.as_ref()).map(|it| views::read_of(call, it, batch_bytes_max)),
             });
         }
         keys.push(key);

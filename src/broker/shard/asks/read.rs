@@ -22,7 +22,7 @@ use crate::lease::NodeLease;
 use crate::parts::BaseParts;
 use crate::reader::{BatchRead, PartitionReader, TierRead};
 use crate::tiers::TierAsk;
-use crate::views::{ViewCounts, ViewRead, ViewReads};
+use crate::views::{ViewCounts, ViewRead, ViewReads, ViewWork};
 use crate::waiters::End;
 use crate::{LongWork, Shard};
 
@@ -202,7 +202,7 @@ impl Fetcher {
         let mut work = LongWork::default();
         let mut found_any = false;
         let mut response_is_full = false;
-        let mut scanned_bytes = 0;
+        let mut view_work = ViewWork::default();
         for (index, item) in items.iter().enumerate() {
             // Reads from memory never wait, so yield here.
             if index % READS_PER_STEP == READS_PER_STEP - 1 {
@@ -219,7 +219,7 @@ impl Fetcher {
             };
             let mut outcome = if let Some(view) = view {
                 // Boxed, so that the future of every fetch does not grow by it.
-                Box::pin(self.read_view(&item, view, &mut scanned_bytes)).await
+                Box::pin(self.read_view(&item, view, &mut view_work)).await
             } else {
                 let (outcome, visible) = self.plan_read(&item);
                 let Some(visible) = visible else {

@@ -2,10 +2,12 @@
 //!
 //! Loads wait in lines. That bounds their memory, and a fetch that has waited behind another finds
 //! that one's batches in the cache. New records have a line of their own, so that a reader of old
-//! records does not delay them.
+//! records does not delay them. So does a batch that decompresses to far more than one load.
 
-use std::cell::{Cell, Ref};
+use std::cell::{Cell, Ref, RefCell};
+use std::collections::VecDeque;
 use std::hash::BuildHasher;
+use std::ops::Range;
 use std::rc::Rc;
 
 use rustc_hash::FxBuildHasher;
@@ -13,14 +15,15 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Batches, DecompressLimits, Progress, RecordsError};
 use streambus_rules::partition::Isolation;
-use streambus_rules::views::{BatchDecoder, DecodedBatches, Effort};
-use streambus_shards::sync::{Line, Place};
+use streambus_rules::views::{BatchDecoder, DecodedBatches, Effort, RECORD_BYTES_MAX};
+use streambus_shards::sync::Line;
 use streambus_storage::PartitionKey;
 
 use super::cache::{CachedRange, MemoryCharge};
-use super::{EFFORT_PER_TURN, ScanPlace, ViewReads};
+use super::{EFFORT_PER_TURN, ScanPlace, ViewReads, ViewWork};
 use crate::asks::{Fetcher, ReadEnd, ReadFrom, ReadItem, ReadOutcome, VisibleRecords};
 use crate::hosted::HostedPartition;
+use crate::reader::ReplicaVersion;
 use crate::waiters::End;
 
 /// The loads of old records that run at a time on one core.
@@ -32,6 +35,10 @@ const LOAD_BYTES_MAX: usize = 1 << 20;
 const LOADS_PER_CACHE: usize = 64;
 /// A load begins no further batch once it has decoded this many times the bytes that it may read.
 const EXPANSION_MAX: usize = 8;
+/// A batch that decompresses to no more than this is never oversized.
+const ORDINARY_BYTES_MIN: usize = 1 << 20;
+/// The most difficult batches that a core remembers.
+const DIFFICULT_BATCHES_MAX: usize = 256;
 
 /// Why there are no decoded batches at a place.
 pub(super) enum LoadFailure {
@@ -43,8 +50,25 @@ pub(super) enum LoadFailure {
     Download(ErrorCode),
     /// The read has failed.
     Unreadable(ErrorCode),
-    /// The first batch cannot be decoded. This many bytes were read.
-    Undecodable(usize),
+    /// The first batch cannot be decoded.
+    Undecodable,
+}
+
+/// Why the first attempt to decode a batch has failed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Difficulty {
+    /// It needs more memory than an ordinary load has.
+    Oversized,
+    /// Each further attempt would fail too.
+    Undecodable,
+}
+
+/// A batch that is remembered, because its readers ask for it again and again.
+struct DifficultBatch {
+    key: PartitionKey,
+    version: ReplicaVersion,
+    offsets: Range<Offset>,
+    difficulty: Difficulty,
 }
 
 /// The lines of the loads of one core.
@@ -53,11 +77,12 @@ pub(super) struct Loads {
     of_new_records: Rc<Line>,
     /// Each partition always uses the same of these.
     of_old_records: [Rc<Line>; OLD_LOADS_MAX],
-    /// Loads that have outgrown their share of the memory, because of one large batch.
-    oversized: Rc<Line>,
+    of_oversized_batches: Rc<Line>,
     limits: Cell<DecompressLimits>,
-    /// The batch that was last logged as undecodable. Its readers ask for it again and again.
-    last_logged: Cell<Option<(PartitionKey, Offset)>>,
+    /// The newest comes first.
+    difficult: RefCell<VecDeque<DifficultBatch>>,
+    /// The record that was last logged as too large.
+    last_refused: Cell<Option<(PartitionKey, Offset)>>,
 }
 
 impl Loads {
@@ -65,7 +90,25 @@ impl Loads {
         self.limits.set(limits);
     }
 
+    fn difficulty_at(&self, place: &ScanPlace) -> Option<Difficulty> {
+        let is_there = |batch: &&DifficultBatch| {
+            batch.key == place.key
+                && batch.version == place.version
+                && batch.offsets.contains(&place.from)
+        };
+        Some(self.difficult.borrow().iter().find(is_there)?.difficulty)
+    }
+
+    fn remember(&self, batch: DifficultBatch) {
+        let mut difficult = self.difficult.borrow_mut();
+        difficult.truncate(DIFFICULT_BATCHES_MAX - 1);
+        difficult.push_front(batch);
+    }
+
     fn line(&self, hosted: &HostedPartition, place: &ScanPlace) -> &Rc<Line> {
+        if self.difficulty_at(place) == Some(Difficulty::Oversized) {
+            return &self.of_oversized_batches;
+        }
         let behind = hosted.partition.high_watermark().0 - place.from.0;
         if behind <= NEW_OFFSETS_MAX && hosted.lane().is_in_memory(place.key, place.from) {
             return &self.of_new_records;
@@ -79,8 +122,7 @@ impl Loads {
 struct Load {
     decoded: DecodedBatches,
     charge: MemoryCharge,
-    /// Its place among the oversized loads, once it is one.
-    oversized_turn: Option<Place>,
+    limits: DecompressLimits,
 }
 
 impl Fetcher {
@@ -88,25 +130,44 @@ impl Fetcher {
     pub(super) async fn decoded_at(
         &self,
         place: &ScanPlace,
-        effort: &mut Effort,
+        work: &mut ViewWork,
     ) -> Result<Rc<CachedRange>, LoadFailure> {
-        let views = &self.views;
-        if let Some(range) = views.cache.find(place) {
-            return Ok(range);
+        let ViewReads { cache, loads, .. } = &*self.views;
+        // A further round follows only when the batch has turned out to be more difficult.
+        loop {
+            if let Some(range) = cache.find(place) {
+                return Ok(range);
+            }
+            let difficulty = loads.difficulty_at(place);
+            if difficulty == Some(Difficulty::Undecodable) {
+                self.views.metrics.views.undecodable.increment(1);
+                return Err(LoadFailure::Undecodable);
+            }
+            let turn = loads.line(&*self.unchanged(place)?, place).join();
+            turn.first().await;
+            if let Some(range) = cache.find(place) {
+                return Ok(range);
+            }
+            if loads.difficulty_at(place) != difficulty {
+                continue;
+            }
+            let (stored, isolation) = self.read_stored(place).await?;
+            work.loaded_bytes += stored.bytes();
+            let is_oversized = difficulty == Some(Difficulty::Oversized);
+            let load = self
+                .views
+                .decode(place, stored, is_oversized, &mut work.effort);
+            let Some(Load {
+                decoded, charge, ..
+            }) = load.await
+            else {
+                continue;
+            };
+            // The batches and the aborted transactions may be from before and after a change.
+            self.unchanged(place)?;
+            let is_settled = isolation == Isolation::ReadCommitted || !decoded.has_transactions();
+            return Ok(cache.insert(place, decoded, is_settled, charge));
         }
-        let turn = views.loads.line(&*self.unchanged(place)?, place).join();
-        turn.first().await;
-        if let Some(range) = views.cache.find(place) {
-            return Ok(range);
-        }
-        let (stored, isolation) = self.read_stored(place).await?;
-        let load = views.decode(place, stored, effort).await?;
-        // The batches and the aborted transactions may be from before and after a change.
-        self.unchanged(place)?;
-        let is_settled = isolation == Isolation::ReadCommitted || !load.decoded.has_transactions();
-        Ok(views
-            .cache
-            .insert(place, load.decoded, is_settled, load.charge))
     }
 
     /// The partition, if this core still serves the same version of its log.
@@ -137,7 +198,7 @@ impl Fetcher {
                 let item = ReadItem {
                     key: place.key,
                     from: place.from.0,
-                    bytes_max: self.views.load_bytes_max(),
+                    bytes_max: self.views.load_bytes_max().min(place.load_bytes_max),
                     whole_first: true,
                     isolation,
                     current_leader_epoch: -1,
@@ -170,35 +231,45 @@ impl ViewReads {
         (self.cache.bytes_max() / LOADS_PER_CACHE).clamp(1, LOAD_BYTES_MAX)
     }
 
-    /// Decodes at least the first of the stored batches.
+    /// Decodes some of the stored batches, and remembers a difficult one. `None` if that is the
+    /// first. An oversized batch is decoded alone.
     async fn decode(
         &self,
         place: &ScanPlace,
         stored: ReadOutcome,
+        is_oversized: bool,
         effort: &mut Effort,
-    ) -> Result<Load, LoadFailure> {
+    ) -> Option<Load> {
+        let bytes_max = self.load_bytes_max() * EXPANSION_MAX;
         let mut load = Load {
             decoded: DecodedBatches::new(place.from, stored.bytes()),
             charge: self.cache.new_charge(),
-            oversized_turn: None,
+            limits: self.loads.limits.get(),
         };
+        if !is_oversized {
+            let ordinary_bytes_max = bytes_max.max(ORDINARY_BYTES_MIN);
+            load.limits.bytes_max = load.limits.bytes_max.min(ordinary_bytes_max);
+        }
         let next_cached = self.cache.next_start(place);
         let mut decoded_bytes = 0;
         for batch in stored.records.iter().flat_map(|bytes| Batches::new(bytes)) {
+            let start = load.decoded.offsets().end;
             let added = match batch {
                 Ok(batch) => self.decode_batch(batch, &mut load, effort).await,
                 Err(error) => Err(error),
             };
             match added {
                 Ok(bytes) => decoded_bytes += bytes,
-                // The next load begins with this batch, and reports the error.
-                Err(_) if decoded_bytes > 0 => break,
                 Err(error) => {
-                    self.report_undecodable(place, &error);
-                    return Err(LoadFailure::Undecodable(stored.bytes()));
+                    let offsets = batch.map_or(start..start.next(), |batch| {
+                        start.min(batch.base_offset())..batch.next_offset().max(start.next())
+                    });
+                    self.remember_failure(place, offsets, &error, is_oversized);
+                    break;
                 }
             }
-            if load.decoded.decoded_bytes() >= self.load_bytes_max() * EXPANSION_MAX
+            if is_oversized
+                || load.decoded.decoded_bytes() >= bytes_max
                 || next_cached == Some(load.decoded.offsets().end)
             {
                 break;
@@ -207,7 +278,7 @@ impl ViewReads {
         let figures = &self.metrics.views;
         figures.decoded_bytes.increment(decoded_bytes as u64);
         load.decoded.finish(stored.aborted);
-        Ok(load)
+        (decoded_bytes > 0).then_some(load)
     }
 
     /// Adds a batch to a load. Returns its size as stored.
@@ -217,17 +288,11 @@ impl ViewReads {
         load: &mut Load,
         effort: &mut Effort,
     ) -> Result<usize, RecordsError> {
-        let limits = self.loads.limits.get();
-        let mut decoder = BatchDecoder::new(batch, limits, &load.decoded, effort)?;
+        let mut decoder = BatchDecoder::new(batch, load.limits, &load.decoded, effort)?;
         loop {
             let progress = decoder.step(&mut load.decoded, effort)?;
             if effort.0 >= EFFORT_PER_TURN {
                 self.cache.charge(&load.charge, &load.decoded);
-                let share = 2 * self.load_bytes_max() * EXPANSION_MAX;
-                if load.decoded.decoded_bytes() > share && load.oversized_turn.is_none() {
-                    let turn = load.oversized_turn.insert(self.loads.oversized.join());
-                    turn.first().await;
-                }
                 self.pace(effort).await;
             }
             if progress == Progress::Done {
@@ -236,15 +301,42 @@ impl ViewReads {
         }
     }
 
-    fn report_undecodable(&self, place: &ScanPlace, error: &RecordsError) {
-        self.metrics.views.undecodable.increment(1);
-        let batch = Some((place.key, place.from));
-        if self.loads.last_logged.replace(batch) != batch {
+    fn remember_failure(
+        &self,
+        place: &ScanPlace,
+        offsets: Range<Offset>,
+        error: &RecordsError,
+        is_oversized: bool,
+    ) {
+        let difficulty = if matches!(error, RecordsError::TooLarge { .. }) && !is_oversized {
+            Difficulty::Oversized
+        } else {
             tracing::warn!(
                 partition = %place.key,
-                offset = place.from.0,
+                offset = offsets.start.0,
+                next_offset = offsets.end.0,
                 %error,
-                "views stop at a batch that cannot be decoded; move their consumers past it, or raise limits.decompressed_bytes_max if it is too large"
+                "views stop at a batch that cannot be decoded; move their consumers to next_offset, or raise limits.decompressed_bytes_max if the batch is too large"
+            );
+            Difficulty::Undecodable
+        };
+        self.loads.remember(DifficultBatch {
+            key: place.key,
+            version: place.version,
+            offsets,
+            difficulty,
+        });
+    }
+
+    /// Counts a read that stops at a record which is too large to be taken out of its batch.
+    pub(super) fn refuse_record(&self, key: PartitionKey, offset: Offset) {
+        self.metrics.views.undecodable.increment(1);
+        if self.loads.last_refused.replace(Some((key, offset))) != Some((key, offset)) {
+            tracing::warn!(
+                partition = %key,
+                offset = offset.0,
+                bytes_max = RECORD_BYTES_MAX,
+                "a view stops at a record that is too large to be taken out of its batch; move its consumers past it, and write such records in batches of their own"
             );
         }
     }

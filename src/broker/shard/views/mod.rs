@@ -45,17 +45,31 @@ pub struct ViewRead {
     pub filter: Arc<Filter>,
     /// How many bytes of batches and decompressed records the fetch may scan on one core.
     pub scan_bytes_max: usize,
+    /// The memory that the fetch has reserved for a first record above its size limit.
+    pub first_bytes_max: usize,
 }
 
 /// What the read of a view has cost and found.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ViewCounts {
-    /// The size as stored of the batches that were scanned.
+    /// The size as stored of the batches that were scanned, or loaded for that if those are more.
     pub scanned_bytes: usize,
     /// The size of the markers among the returned batches. A consumer does not wait for those.
     pub marker_bytes: usize,
     /// How many records have matched.
     pub record_count: usize,
+    /// What the fetch must reserve to get its first record. 0 if it has reserved enough.
+    pub unreserved_bytes: usize,
+}
+
+/// What one task has done for views on this core, in all its partitions.
+#[derive(Debug, Default)]
+pub(crate) struct ViewWork {
+    effort: Effort,
+    /// The bytes of batches and decompressed records that it has scanned.
+    scanned_bytes: usize,
+    /// The stored bytes that it has read for its current partition, because the cache lacked them.
+    loaded_bytes: usize,
 }
 
 /// Where a scan is, and in which log.
@@ -66,6 +80,8 @@ struct ScanPlace {
     from: Offset,
     isolation: Isolation,
     reader: ReaderId,
+    /// The most stored bytes that one load reads for it.
+    load_bytes_max: usize,
 }
 
 /// What the reads of all views share on one core.

@@ -12,12 +12,12 @@ use std::sync::Arc;
 use rustc_hash::FxHashMap;
 use streambus_proto::ids::Offset;
 use streambus_rules::partition::Isolation;
-use streambus_rules::views::{Effort, Filter, MatchedRecord, ScanWindow, SearchResults};
+use streambus_rules::views::{Filter, MatchedRecord, ScanWindow, SearchResults};
 use streambus_shards::spawn;
 use streambus_storage::PartitionKey;
 
 use super::cache::CachedRange;
-use super::{ScanPlace, ViewRead};
+use super::{ScanPlace, ViewRead, ViewWork};
 use crate::asks::{AwaitItem, Fetcher};
 use crate::hosted::HostedPartition;
 use crate::tiers::VIEW_TAILS;
@@ -84,7 +84,7 @@ impl Drop for TailEntry {
 struct TailSearch {
     tail: Rc<Tail>,
     place: ScanPlace,
-    effort: Effort,
+    work: ViewWork,
     results: SearchResults,
     /// The waits of the current round. Others may come and go while the task yields.
     round: Vec<Rc<ViewWait>>,
@@ -119,8 +119,9 @@ impl Fetcher {
                     from: item.seen,
                     isolation: item.isolation,
                     reader: VIEW_TAILS,
+                    load_bytes_max: usize::MAX,
                 },
-                effort: Effort::default(),
+                work: ViewWork::default(),
                 results: SearchResults::default(),
                 round: Vec::new(),
             };
@@ -155,10 +156,10 @@ impl Fetcher {
             let _entry = waiters.add_fetch(&idle, end, until, 1);
             search.tail.idle.set(Some(Rc::clone(&idle)));
             idle.woken().await;
-            search.effort = Effort::default();
+            search.work = ViewWork::default();
             return Some(());
         }
-        let range = self.decoded_at(&search.place, &mut search.effort).await;
+        let range = self.decoded_at(&search.place, &mut search.work).await;
         let range = range.ok()?;
         let window_at = |from| range.decoded.borrow().window(from, until, usize::MAX);
         // Nearly all fetches are at the same offset.
@@ -174,6 +175,7 @@ impl Fetcher {
             };
             if let Some(window) = window {
                 self.search_for(&wait, &range, window, search).await;
+                self.views.pace(&mut search.work.effort).await;
             }
         }
         search.round = round;
@@ -185,10 +187,9 @@ impl Fetcher {
         wait: &ViewWait,
         range: &CachedRange,
         mut window: ScanWindow,
-        TailSearch {
-            effort, results, ..
-        }: &mut TailSearch,
+        TailSearch { work, results, .. }: &mut TailSearch,
     ) {
+        let effort = &mut work.effort;
         wait.searched_end.set(window.end);
         let scan_bytes_left = wait.scan_bytes_left.get();
         if window.decoded_bytes >= scan_bytes_left {

@@ -21,8 +21,9 @@ const SCAN_BYTES_MAX: usize = 16 << 20;
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// The read of a view. A client with a quota scans no more than it could fetch from the base.
-pub(super) fn read_of(call: &Call, filter: &Arc<Filter>) -> ViewRead {
+pub(super) fn read_of(call: &Call, filter: &Arc<Filter>, first_bytes_max: usize) -> ViewRead {
     ViewRead {
+        first_bytes_max,
         filter: Arc::clone(filter),
         scan_bytes_max: SCAN_BYTES_MAX.min(call.payments().fetch_bytes_max()),
     }
@@ -34,9 +35,27 @@ pub(super) fn hidden_bytes(outcomes: &[ReadOutcome]) -> usize {
     outcomes.iter().filter_map(hidden).sum()
 }
 
+/// Whether these reads must be repeated, because a view has changed, or because its first record
+/// needs more memory than was reserved. Pays for their scans then.
+pub(super) fn must_read_again(
+    call: &Call,
+    wanted: &[ReadPosition],
+    reads: &mut FetchReads,
+    index: MetadataIndex,
+) -> bool {
+    let counts = reads.outcomes.iter().filter_map(|outcome| outcome.view);
+    let unreserved_bytes = counts.map(|it| it.unreserved_bytes).max().unwrap_or(0);
+    reads.view_record_bytes = reads.view_record_bytes.max(unreserved_bytes);
+    let is_repeated = unreserved_bytes > 0 || are_outdated(call, wanted, reads, index);
+    if is_repeated {
+        call.payments().pay_fetch(hidden_bytes(&reads.outcomes));
+    }
+    is_repeated
+}
+
 /// Whether a view of these reads has changed its filter, or may no longer be read. A long scan
 /// must not return a key that was revoked while it ran. `index` names the metadata before the scan.
-pub(super) fn are_outdated(
+fn are_outdated(
     call: &Call,
     wanted: &[ReadPosition],
     reads: &mut FetchReads,
@@ -69,8 +88,8 @@ pub(super) fn filter_waits(reads: &mut FetchReads) {
         let view = item.view.as_ref();
         let view = view.filter(|_| outcome.error == ErrorCode::None);
         wait.view = view.map(|view| ViewRead {
-            filter: Arc::clone(&view.filter),
             scan_bytes_max: view.scan_bytes_max.saturating_sub(scanned_bytes),
+            ..view.clone()
         });
     }
 }
