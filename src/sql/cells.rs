@@ -42,13 +42,17 @@ impl CellRows {
     pub fn cells(&self) -> impl Iterator<Item = Cell<'_>> {
         edition::enter(crate::PLAN_VERSION);
         let mut reader = Reader(&self.bytes);
-        std::iter::from_fn(move || Some(Cell(Value::Struct(reader.bytes()?.into()))))
+        std::iter::from_fn(move || Some(Cell::plain(Value::Struct(reader.bytes()?.into()))))
     }
 }
 
 /// A row, or a value in it at any depth. The default is NULL.
 #[derive(Debug, Clone, Default)]
-pub struct Cell<'a>(Value<'a>);
+pub struct Cell<'a> {
+    value: Value<'a>,
+    /// The text of a double, if that may have other digits than it prints.
+    digits: Option<&'a str>,
+}
 
 /// What a [`Cell`] holds.
 #[derive(Debug, Clone, Copy, PartialEq)]
@@ -82,17 +86,34 @@ impl<'a> Cell<'a> {
     fn new(value: Value<'a>) -> Cell<'a> {
         match value {
             Value::Json(std::borrow::Cow::Borrowed(text)) => Cell::of_json(text),
-            Value::Struct(_) | Value::Elapsed(_) => Cell(value.meaning().unwrap_or(value)),
-            other => Cell(other),
+            Value::Struct(_) | Value::Elapsed(_) => Cell::plain(value.meaning().unwrap_or(value)),
+            other => Cell::plain(other),
         }
     }
 
-    /// A number that would be rounded stays JSON.
+    #[inline]
+    fn plain(value: Value<'a>) -> Cell<'a> {
+        Cell {
+            value,
+            digits: None,
+        }
+    }
+
+    /// A number that a double would round is a decimal, or else stays JSON.
     #[inline]
     fn of_json(text: &'a str) -> Cell<'a> {
         match json::parse(text) {
-            Value::Double(number) if is_rounded(text, number) => Cell(Value::Json(text.into())),
-            value => Cell(value),
+            Value::Double(number) if !json::is_short(text) => {
+                if is_rounded(text, number) {
+                    let exact = Decimal::of_json(text).map(Value::Decimal);
+                    return Cell::plain(exact.unwrap_or(Value::Json(text.into())));
+                }
+                Cell {
+                    value: Value::Double(number),
+                    digits: Some(text),
+                }
+            }
+            value => Cell::plain(value),
         }
     }
 
@@ -100,7 +121,7 @@ impl<'a> Cell<'a> {
     #[inline]
     pub fn content(&self) -> Content<'_> {
         let time = |micros: i64, form| Content::Time(Moment::new(i128::from(micros) * 1000, form));
-        match &self.0 {
+        match &self.value {
             Value::Null => Content::Null,
             Value::Bool(value) => Content::Bool(*value),
             Value::Int(number) | Value::Interval(number) => Content::Int(*number),
@@ -123,11 +144,14 @@ impl<'a> Cell<'a> {
     }
 
     /// The units and the scale of a finite number, if it has at most 38 digits. A double has the
-    /// digits that it prints.
+    /// digits of its JSON, or else those that it prints.
     pub fn decimal(&self) -> Option<(i128, u8)> {
-        let number = match self.0 {
+        let number = match self.value {
             Value::Int(number) => Decimal::of(number),
-            Value::Double(number) => Decimal::of_double(number)?,
+            Value::Double(number) => match self.digits {
+                Some(text) => Decimal::of_json(text)?,
+                None => Decimal::of_double(number)?,
+            },
             Value::Decimal(number) => number,
             _ => return None,
         };
@@ -136,7 +160,7 @@ impl<'a> Cell<'a> {
 
     /// Visits the items of a list. `None` if it is none, or JSON that nests too deep to be read.
     pub fn each_item<'s>(&'s self, visit: &mut dyn FnMut(Cell<'s>)) -> Option<()> {
-        match &self.0 {
+        match &self.value {
             Value::Json(text) => json::items(text, |_, it| visit(Cell::of_json(it))).map(drop),
             other => other.each_item(|it| visit(Cell::new(it))).map(drop),
         }
@@ -144,7 +168,7 @@ impl<'a> Cell<'a> {
 
     /// The same for the members of an object. A name may come twice.
     pub fn each_member<'s>(&'s self, visit: &mut dyn FnMut(&str, Cell<'s>)) -> Option<()> {
-        match &self.0 {
+        match &self.value {
             Value::Json(text) => {
                 json::members(text, |name, it| visit(name, Cell::of_json(it))).ok()
             }
@@ -155,13 +179,13 @@ impl<'a> Cell<'a> {
     /// The value as a result in JSON has it.
     pub fn json(&self) -> Vec<u8> {
         let mut out = Vec::new();
-        json::write(&self.0, &mut out);
+        json::write(&self.value, &mut out);
         out
     }
 
     /// The type and the beginning of the value, for a message.
     pub fn described(&self) -> String {
-        self.0.described()
+        self.value.described()
     }
 }
 
@@ -199,7 +223,10 @@ mod tests {
                 "9007199254740993.5",
                 Content::Decimal(90_071_992_547_409_935, 1),
             ),
-            ("9.007199254740993e15", Content::LongNumber),
+            (
+                "9.007199254740993e15",
+                Content::Decimal(9_007_199_254_740_993, 0),
+            ),
             ("1e400", Content::LongNumber),
             ("1e-400", Content::LongNumber),
             (

@@ -28,7 +28,7 @@ impl SourceTypes {
             let found = latest.iter().find(|it| stage.topic() == Some(&it.0));
             SourceType {
                 latest: found.map(|it| it.1.clone()),
-                record: found.map(|it| it.1.data_type(None)).unwrap_or_default(),
+                record: found.map_or_default(|it| it.1.data_type(None)),
                 has_seen_record: false,
             }
         });
@@ -166,7 +166,7 @@ fn member(whole: &DataType, name: &str) -> DataType {
         DataType::Struct(members) => {
             let exact = members.iter().find(|it| it.0 == name);
             let found = exact.or_else(|| members.iter().find(|it| it.0.eq_ignore_ascii_case(name)));
-            found.map(|it| it.1.clone()).unwrap_or_default()
+            found.map_or_default(|it| it.1.clone())
         }
         _ => DataType::Unknown,
     }

@@ -1,5 +1,6 @@
 //! Expressions, and their value for one row.
 
+use std::borrow::Cow;
 use std::cmp::Ordering;
 
 use crate::functions::Function;
@@ -8,7 +9,8 @@ use crate::functions::zone::Zone;
 use crate::values::arithmetic::Arithmetic;
 use crate::values::cast::Type;
 use crate::values::collation::{Collation, check_quoted_bound};
-use crate::values::{Failure, Value};
+use crate::values::decimal::Decimal;
+use crate::values::{Failure, Value, edition, json};
 use crate::work::{self, COUNTED_FROM_BYTES};
 
 /// The longest text that an expression may build.
@@ -177,7 +179,10 @@ impl Expr {
     pub(crate) fn eval<'a>(&'a self, row: &'a [Value<'a>]) -> Result<Value<'a>, Failure> {
         let value = match self {
             Expr::Const(value) => value.view(),
-            Expr::Slot(index) => row[*index].view(),
+            Expr::Slot(index) => match &row[*index] {
+                Value::Json(text) if json::is_number(text) => json::parse(text),
+                value => value.view(),
+            },
             Expr::Node(op, args) => op.eval(args, row)?,
             Expr::Leaf(_) => return Err("it must be a constant".to_owned()),
         };
@@ -187,6 +192,31 @@ impl Expr {
             bytes => work::read(bytes)?,
         }
         Ok(value)
+    }
+
+    /// As [`Expr::eval`], but a double that is copied from JSON may be its text. See
+    /// [`edition::keeps_digits`].
+    #[inline]
+    pub(crate) fn copy<'a>(&'a self, row: &'a [Value<'a>]) -> Result<Value<'a>, Failure> {
+        match self.eval(row)? {
+            double @ Value::Double(_) if edition::keeps_digits() => {
+                Ok(self.given_number(row).unwrap_or(double))
+            }
+            value => Ok(value),
+        }
+    }
+
+    fn given_number<'a>(&'a self, row: &'a [Value<'a>]) -> Option<Value<'a>> {
+        match self {
+            Expr::Slot(index) => Some(row[*index].view()),
+            Expr::Node(Op::Get | Op::Member, args) => {
+                let Value::Json(Cow::Borrowed(whole)) = args[0].eval(row).ok()? else {
+                    return None;
+                };
+                json::part_text(whole, &args[1].eval(row).ok()?).map(json::parse_field)
+            }
+            _ => None,
+        }
     }
 }
 
@@ -234,6 +264,13 @@ impl Op {
                 found.unwrap_or(Ok(Value::Null))?
             }
             Op::In => truth(is_among(&arg(0)?, &args[1..], row)?),
+            Op::Cast(target @ Type::Decimal(..)) => match args[0].copy(row)? {
+                Value::Json(Cow::Borrowed(text)) if json::is_number(text) => {
+                    Decimal::of_json(text).map_or_else(|| json::parse(text), Value::Decimal)
+                }
+                value => value,
+            }
+            .cast(*target)?,
             Op::Cast(target) => arg(0)?.cast(*target)?,
             Op::Try => arg(0).or_else(|_| work::check().map(|()| Value::Null))?,
             Op::Get => match arg(0)? {

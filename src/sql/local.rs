@@ -142,8 +142,7 @@ impl Local {
     /// After [`Local::keep_types`], the columns and types that casts and schemas let it expect.
     /// The first record of a topic may change them.
     pub fn declared_columns(&self) -> Vec<(String, DataType)> {
-        let sources = self.sources.as_ref();
-        sources.map(SourceTypes::columns).unwrap_or_default()
+        self.sources.as_ref().map_or_default(SourceTypes::columns)
     }
 
     /// As [`Task::add_schema`], for one topic. In another, the id may name another schema.

@@ -238,7 +238,7 @@ impl Candidates {
         }
         Err(match (cell.content(), before) {
             (Content::LongNumber, _) => Conflict {
-                // A query has rounded such a column before a cast. Nested ones keep their text.
+                // Only a cast of a list or an object keeps the text.
                 cast: if depth == 1 { "DOUBLE" } else { "VARCHAR" },
                 ..Conflict::new(format!(
                     "has the number {}, which needs rounding",

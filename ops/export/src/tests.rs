@@ -138,7 +138,7 @@ fn values_that_no_type_holds_name_a_cast_that_helps() {
             r#""x"."a" has JSON {} after lists"#,
             "VARCHAR",
         ),
-        ("9.007199254740993e15", "needs rounding", "DOUBLE"),
+        ("1.234567890123456789e60", "needs rounding", "DOUBLE"),
         ("[1e400]", "needs rounding", "VARCHAR"),
         (deep.as_str(), "nests more than 32 levels", "VARCHAR"),
         (wide.as_str(), "more than 4096 columns", "VARCHAR"),
@@ -148,6 +148,42 @@ fn values_that_no_type_holds_name_a_cast_that_helps() {
         assert!(error.contains(words) && error.ends_with(&remedy), "{error}");
         assert!(type_of(&remedy, values).is_ok(), "{values}");
     }
+}
+
+#[test]
+fn each_way_to_a_column_keeps_the_digits_of_json() {
+    // About one in twelve of these is also a double that is printed with 17 digits.
+    let mut numbers = vec!["9.8765432112345678E8".to_owned()];
+    let units = (1..300_u64).map(|it| 10_u64.pow(16) + it * 299_792_458_123_457);
+    numbers.extend(units.map(|it| format!("{}.{:08}", it / 100_000_000, it % 100_000_000)));
+    let record = |it| format!(r#"{{"x":{it},"k":1,"o":{{"l":[0,{it}]}}}}"#);
+    let values: Vec<_> = numbers.iter().map(record).collect();
+    let values: Vec<_> = values.iter().map(String::as_str).collect();
+    numbers[0] = "987654321.12345678".to_owned();
+    let mut wanted: Vec<_> = numbers.iter().map(|it| format!("{{x: {it}}}")).collect();
+    wanted.sort();
+    for sql in [
+        "SELECT * EXCLUDE (k, o) FROM t",
+        "SELECT x FROM t WHERE x > 0 ORDER BY x",
+        "SELECT x::DECIMAL(18, 8) AS x FROM t",
+        "SELECT o.l[-1] AS x FROM t",
+        "SELECT o.l[2]::DECIMAL(18, 8) AS x FROM t",
+        "SELECT x FROM t QUALIFY row_number() OVER (PARTITION BY k ORDER BY x) < 999",
+        "SELECT a.x FROM t a JOIN (SELECT k FROM t GROUP BY k) b ON a.k = b.k",
+    ] {
+        let mut rows = read_back(sql, &values);
+        rows.sort();
+        assert_eq!(rows, wanted, "{sql}");
+    }
+    // Expressions read the double, as they do for any other format.
+    let printed = [r#"{"x":0.10000000000000001}"#];
+    let sql = "SELECT x, x * 2 AS y FROM t WHERE x = 0.1";
+    assert_eq!(read_back(sql, &printed), ["{x: 0.1, y: 0.2}"]);
+    assert!(
+        type_of("x", "1e400")
+            .unwrap_err()
+            .contains("needs rounding")
+    );
 }
 
 #[test]

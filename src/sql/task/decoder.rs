@@ -395,7 +395,7 @@ impl Decoder {
                 if name == "schema" {
                     schema = Some(value);
                 }
-                self.offer(name, &[], || json::parse(value), row);
+                self.offer(name, &[], || json::parse_field(value), row);
             });
             read.map_err(|why| format!("value: {why}"))?;
             if let Some(parts) = contents.typed_parts {
@@ -428,7 +428,7 @@ impl Decoder {
             self.offer(
                 name,
                 &[],
-                || parts.apply_to_member(name, json::parse(value)),
+                || parts.apply_to_member(name, json::parse_field(value)),
                 row,
             );
         });

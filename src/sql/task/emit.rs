@@ -182,8 +182,20 @@ impl Emitter {
             Operator::Lookup(join) if shuffle.side == 1 => &shuffle.columns[..join.ties],
             _ => &[],
         };
+        // The operator reads the first values itself, and only carries the others.
+        let operands = match target {
+            Operator::Lookup(join) => join.ties,
+            Operator::Deduplicate(_, order) => order.len(),
+            Operator::Over(over) => over.order.len() + over.calls.len(),
+            _ => 0,
+        };
         for (index, column) in columns.iter().enumerate() {
-            codec::put_value(&checked(target, index, column.eval(row)?)?, &mut self.value);
+            let value = if index < operands {
+                checked(target, index, column.eval(row)?)?
+            } else {
+                column.copy(row)?
+            };
+            codec::put_value(&value, &mut self.value);
             check_row(self.key.len() + self.value.len())?;
         }
         work::build(self.key.len() + self.value.len())?;

@@ -188,7 +188,7 @@ fn write_members<const IS_TYPED: bool>(
         (count > 0).then(|| format!("{name}_{count}"))
     };
     for column in columns {
-        let whole = column.expr.eval(row)?;
+        let whole = column.expr.copy(row)?;
         // As where it is read, a name means another case only if the object lacks its own.
         let hides_other_case = |name: &String| {
             !edition::is_strict() || !sink.exact_names.contains(name) && !whole.has_member(name)

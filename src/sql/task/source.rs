@@ -9,7 +9,7 @@ use super::{Output, Record};
 use crate::expr::Leaf;
 use crate::lineage::Tombstones;
 use crate::plan::{Options, Plan, Stage};
-use crate::values::{Failure, Value, time};
+use crate::values::{Failure, Value, edition, time};
 use crate::work;
 
 /// How often an idle partition's time moves with the clock.
@@ -78,6 +78,7 @@ impl Source {
             hold.may_idle = false;
         }
         work::begin_row(record.value.map_or(0, <[u8]>::len));
+        edition::keep_digits(emitter.typed.cells);
         emitter.status.records_in += 1;
         if let Err(problem) = self.take(plan, record, now_ms, emitter, out) {
             if let (Reason::Late, Some(offset)) = (problem.0, self.newest_offset) {

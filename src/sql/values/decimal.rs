@@ -50,6 +50,18 @@ impl Decimal {
         Decimal::new(units, fraction.len().try_into().ok()?)
     }
 
+    /// The same for a number of JSON, which may have an exponent.
+    pub(crate) fn of_json(text: &str) -> Option<Decimal> {
+        let (digits, exponent) = text.split_once(['e', 'E']).unwrap_or((text, "0"));
+        let number = Decimal::parse(digits)?.shortest();
+        let scale = i32::from(number.scale).checked_sub(exponent.parse().ok()?)?;
+        let factor = 10_i128.checked_pow(scale.min(0).unsigned_abs())?;
+        Decimal::new(
+            number.units.checked_mul(factor)?,
+            scale.max(0).try_into().ok()?,
+        )
+    }
+
     pub(crate) fn fits(self, digits: u8) -> bool {
         self.units.unsigned_abs() < POWERS[usize::from(digits)].unsigned_abs()
     }

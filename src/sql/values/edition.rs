@@ -8,6 +8,21 @@ use std::cell::Cell;
 
 thread_local! {
     static VERSION: Cell<u32> = const { Cell::new(crate::PLAN_VERSION) };
+    static KEEPS_DIGITS: Cell<bool> = const { Cell::new(false) };
+}
+
+/// A task that reads a topic sets this for each record.
+#[inline]
+pub(crate) fn keep_digits(is_export: bool) {
+    KEEPS_DIGITS.set(is_export);
+}
+
+/// Whether a row has the text of a long JSON number in place of its double. The text
+/// `507608741.28179657` may be a decimal, or the double that prints as `507608741.2817966`. An
+/// expression reads the double, as in any query. Only a copy and a cast to `DECIMAL` get the text.
+#[inline]
+pub(crate) fn keeps_digits() -> bool {
+    KEEPS_DIGITS.get()
 }
 
 #[inline]

@@ -217,13 +217,31 @@ pub(crate) fn item(text: &str, wanted: usize) -> Option<Value<'_>> {
 
 /// The member with this name, or else one whose name differs only in case.
 pub(crate) fn member<'a>(text: &'a str, wanted: &str) -> Value<'a> {
+    member_text(text, wanted).map_or(Value::Null, parse)
+}
+
+/// The text of what [`Value::get`] finds.
+pub(crate) fn part_text<'a>(text: &'a str, key: &Value<'_>) -> Option<&'a str> {
+    let Value::Int(place) = key else {
+        return member_text(text, &key.text());
+    };
+    let mut all = Vec::new();
+    items(text, |_, item| all.push(item))?;
+    let steps = usize::try_from(place.unsigned_abs()).ok()?.checked_sub(1)?;
+    match place {
+        ..0 => all.into_iter().nth_back(steps),
+        _ => all.into_iter().nth(steps),
+    }
+}
+
+fn member_text<'a>(text: &'a str, wanted: &str) -> Option<&'a str> {
     let mut found = None;
     Scanner::new(text).object(0, |name, value| {
         if name == wanted || found.is_none() && name.eq_ignore_ascii_case(wanted) {
             found = Some(value);
         }
     });
-    found.map_or(Value::Null, parse)
+    found
 }
 
 pub(crate) fn parse_checked(text: &str) -> Result<Value<'_>, Failure> {
@@ -246,6 +264,27 @@ pub(crate) fn parse(text: &str) -> Value<'_> {
         [b'n', ..] => Value::Null,
         _ => text.parse().map_or_else(|_| long_number(text), Value::Int),
     }
+}
+
+/// As [`parse`], for a slot of a row. See [`edition::keeps_digits`].
+#[inline]
+pub(crate) fn parse_field(text: &str) -> Value<'_> {
+    match parse(text) {
+        Value::Double(_) if edition::keeps_digits() && !is_short(text) => Value::Json(text.into()),
+        value => value,
+    }
+}
+
+/// Whether a number has at most 15 digits and no exponent, so that its double prints the same.
+#[inline]
+pub(crate) fn is_short(number: &str) -> bool {
+    number.len() <= 16 && !number.bytes().any(|it| matches!(it, b'e' | b'E'))
+}
+
+/// Whether a [`Value::Json`] is the text of a number from [`parse_field`].
+#[inline]
+pub(crate) fn is_number(text: &str) -> bool {
+    matches!(text.as_bytes(), [b'-' | b'0'..=b'9', ..])
 }
 
 fn long_number(text: &str) -> Value<'static> {
