@@ -38,6 +38,13 @@ impl Progress {
         Self::with(what, || (ProgressBar::new(total), BYTES_TO_AN_END))
     }
 
+    /// Starts a spinner for work that counts nothing.
+    pub fn waiting(what: String) -> Self {
+        Self::with(what, || {
+            (ProgressBar::new_spinner(), "{spinner} {msg}, {elapsed}")
+        })
+    }
+
     /// No bar, for when a person is typing.
     pub fn hidden() -> Self {
         Self {

@@ -9,6 +9,7 @@ use streambus_operations::{partitions, topics};
 use streambus_sql::Plan;
 use streambus_streams::select::Excerpt;
 use streambus_terminal::output::plain;
+use streambus_terminal::progress::Progress;
 
 use crate::CliError;
 use crate::topic::span::offsets_at;
@@ -42,7 +43,10 @@ pub(super) fn excerpt(
         .log_ranges(&all, Isolation::ReadUncommitted)
         .whole()?;
     let mut deletions = range.check_starts(client, &logs, &starts)?;
-    let ends = range.ends(client, &logs, &untils)?;
+    let waiting = Progress::waiting("searching for late records".to_owned());
+    let ends = range.ends(client, &logs, &untils);
+    waiting.finish();
+    let ends = ends?;
     deletions.extend(range.check_ends(&logs, &ends)?);
     for deletion in deletions {
         eprintln!("note: {deletion}");

@@ -121,27 +121,20 @@ impl SqlCommand {
             (None, None) if stdin().is_terminal() => None,
             (None, None) => Some(read_sql("-")?),
         };
+        if self.format == RowFormat::Parquet && !self.explain {
+            return match &statements_of(text.as_deref().unwrap_or_default())[..] {
+                [only] if text.is_some() => with_large_stack(|| self.export(only)),
+                _ => Err(CliError::Refused(
+                    "--format parquet needs one SELECT, as a file has one result".to_owned(),
+                )),
+            };
+        }
         let stop = stop_flag().map_err(CliError::Signals)?;
-        let is_export = self.format == RowFormat::Parquet && !self.explain;
-        let needs_one = || {
-            CliError::Refused("--format parquet needs one SELECT, as a file has one result".into())
-        };
         with_large_stack(|| {
             let Some(text) = text else {
-                if is_export {
-                    return Err(needs_one());
-                }
                 return self.shell(&stop);
             };
-            let (mut statements, rest) = split_statements(&text);
-            statements.extend((statements.is_empty() || !is_blank(rest)).then_some(rest));
-            if is_export {
-                let [only] = statements[..] else {
-                    return Err(needs_one());
-                };
-                return self.export(only, &stop);
-            }
-            let mut all = statements
+            let mut all = statements_of(&text)
                 .into_iter()
                 .take_while(|_| !stop.load(Ordering::Relaxed));
             all.try_for_each(|statement| self.select(statement, self.follow, &stop))
@@ -177,21 +170,25 @@ impl SqlCommand {
         usize::try_from(self.state_limit).unwrap_or(usize::MAX)
     }
 
-    fn export(&self, text: &str, stop: &AtomicBool) -> Result<(), CliError> {
+    fn export(&self, text: &str) -> Result<(), CliError> {
         let plan = planned(text)?;
         if plan.is_describe() {
             return Err(CliError::Refused(
                 "DESCRIBE prints text or JSON; leave out --format parquet".to_owned(),
             ));
         }
-        let target = Target::open(self.output.as_deref())?;
+        // The search for the range may take long. A signal ends it at once, and must find no draft.
+        drop(Target::open(self.output.as_deref())?);
         let mut asker = connect(&self.bootstrap)?;
+        let excerpt = excerpt(&mut asker, &plan, self.range()?)?;
+        let stop = stop_flag().map_err(CliError::Signals)?;
+        let target = Target::open(self.output.as_deref())?;
         let job = ExportJob {
             text,
-            excerpt: excerpt(&mut asker, &plan, self.range()?)?,
+            excerpt,
             state_bytes_max: self.state_bytes_max(),
             allows_partial: self.allow_partial,
-            stop,
+            stop: &stop,
         };
         job.run(&mut connect(&self.bootstrap)?, &mut asker, target)
     }
@@ -347,6 +344,13 @@ pub(super) fn warn(select: &Select) {
     for line in select.warnings() {
         eprintln!("{}", plain(&line));
     }
+}
+
+/// At least one. The last needs no `;`.
+fn statements_of(text: &str) -> Vec<&str> {
+    let (mut statements, rest) = split_statements(text);
+    statements.extend((statements.is_empty() || !is_blank(rest)).then_some(rest));
+    statements
 }
 
 /// Whether a text has only space and comments of whole lines.
