@@ -224,8 +224,11 @@ impl Consume {
             Some(_) => topics::find_stored,
             None => topics::find_readable,
         };
+        let mut views = Vec::new();
         for name in names.iter().copied() {
-            partitions.extend(chosen_partitions(&find(client, name)?, &self.partition)?);
+            let topic = find(client, name)?;
+            views.extend(topic.is_view().then_some(name));
+            partitions.extend(chosen_partitions(&topic, &self.partition)?);
             decoders.extend(self.decoder(client, name)?.map(|it| (name.to_owned(), it)));
         }
         let out = BufWriter::with_capacity(buffer_bytes, stdout().lock());
@@ -252,6 +255,7 @@ impl Consume {
                     bootstrap: &self.bootstrap,
                     group,
                     topics: &names,
+                    views,
                     config: self.config(),
                     starts,
                     is_open_ended: self.is_open_ended(),

@@ -26,6 +26,8 @@ pub(super) struct Membership<'a> {
     pub(super) bootstrap: &'a str,
     pub(super) group: &'a str,
     pub(super) topics: &'a [&'a str],
+    /// Those of the topics that are views.
+    pub(super) views: Vec<&'a str>,
     pub(super) config: ConsumerConfig,
     /// Where to start in partitions without a committed offset.
     pub(super) starts: Vec<(TopicPartition, Start)>,
@@ -71,6 +73,7 @@ impl Membership<'_> {
         };
         let mut outages = Outages::new(self.bootstrap, isolation)?;
         let mut uncommitted = Offsets::new();
+        let mut passed = Offsets::new();
         while !printer.is_done() && !stop.load(Relaxed) {
             let has_partitions = consumer.partitions().next().is_some();
             // Without an end, only the search for outages needs the positions. Most may be quiet.
@@ -115,6 +118,7 @@ impl Membership<'_> {
             let before = printer.printed;
             consumer.poll(&mut |partition, _, record| printer.take(partition, record))?;
             uncommitted.extend(printer.flush());
+            uncommitted.extend(self.advances_in_views(consumer, printer, &mut passed));
             note_truncations(consumer.take_truncations(), progress);
             match commit(consumer, &mut uncommitted, progress) {
                 // The coordinator is away. The next round tries again.
@@ -125,6 +129,31 @@ impl Membership<'_> {
         }
         commit(consumer, &mut uncommitted, progress)?;
         Ok(Vec::new())
+    }
+
+    /// The positions in views that differ from `passed`, which it updates. Committing only what
+    /// was printed would leave a lag wherever the last records of the base do not match.
+    fn advances_in_views(
+        &self,
+        consumer: &GroupConsumer<'_>,
+        printer: &Printer<'_, impl Write>,
+        passed: &mut Offsets,
+    ) -> Offsets {
+        let mut advances = Offsets::new();
+        if self.views.is_empty() {
+            return advances;
+        }
+        for one in consumer.partitions() {
+            if self.views.contains(&&*one.topic)
+                && printer.has_printed_all(one)
+                && let Some(position) = consumer.position(one)
+                && passed.get(one) != Some(&position)
+            {
+                passed.insert(one.clone(), position);
+                advances.insert(one.clone(), position);
+            }
+        }
+        advances
     }
 }
 

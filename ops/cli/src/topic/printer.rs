@@ -30,6 +30,8 @@ pub(super) struct Printer<'c, W> {
     pub(super) printed: u64,
     /// For each partition, the offset after the last record that was printed since the last flush.
     printed_to: Offsets,
+    /// The partitions with a record that it took and did not print.
+    withheld: BTreeSet<TopicPartition>,
     /// The first error of the output or the registry. Nothing is printed after it.
     pub(super) failure: Option<CliError>,
     /// By topic, because each may have another context.
@@ -49,6 +51,7 @@ impl<'c, W: Write> Printer<'c, W> {
             keys: None,
             printed: 0,
             printed_to: Offsets::new(),
+            withheld: BTreeSet::new(),
             failure: None,
             decoders: BTreeMap::new(),
         }
@@ -63,12 +66,14 @@ impl<'c, W: Write> Printer<'c, W> {
             .ends
             .get(partition)
             .is_some_and(|end| record.offset >= *end);
-        if self.is_done() || beyond || !self.times.takes(record.timestamp) {
-            return;
-        }
-        if let Some(keys) = &self.keys
-            && !record.key.is_some_and(|key| keys.contains(key))
-        {
+        let has_other_key = self
+            .keys
+            .as_ref()
+            .is_some_and(|keys| !record.key.is_some_and(|key| keys.contains(key)));
+        if self.is_done() || beyond || !self.times.takes(record.timestamp) || has_other_key {
+            if !self.withheld.contains(partition) {
+                self.withheld.insert(partition.clone());
+            }
             return;
         }
         match self.write(partition, record) {
@@ -130,6 +135,11 @@ impl<'c, W: Write> Printer<'c, W> {
                 Offsets::new()
             }
         }
+    }
+
+    /// Whether it has printed each record of the partition that it took.
+    pub(super) fn has_printed_all(&self, partition: &TopicPartition) -> bool {
+        self.failure.is_none() && !self.withheld.contains(partition)
     }
 
     /// Whether everything was printed that existed at the start.
@@ -211,5 +221,6 @@ mod tests {
         );
         assert_eq!(counted.out, b"k:\xff\x00\nk:\xff\x00\n");
         assert_eq!(ended.printed, 1);
+        assert!(!counted.has_printed_all(&partition) && !ended.has_printed_all(&partition));
     }
 }
