@@ -331,7 +331,7 @@ def long_file(desk: Desk, _: random.Random) -> None:
                 assert name in ("size", "ratio") or not values, name
     for condition, count in [("id >= 9223372036854775808", LONG_ROWS - 1000), ("px < 0", 1000), ("ratio > 1e9", 1),
                              ("late = 'yes' AND size = 0.5", 1), (f"text >= '{'é' * 40}149998'", 2)]:
-        assert duckdb.sql(f"SELECT count(*) FROM '{file}' WHERE {condition}").fetchone() == (count,), condition
+        assert duckdb.sql(f"SELECT count(*) FROM '{file}' WHERE {condition}").fetchall() == [(count,)], condition
     assert polars.scan_parquet(file).filter(polars.col("px") < 0, polars.col("id") < 2**63).collect().height == 1000
     assert len(pandas.read_parquet(file, filters=[("n", "<", 0)])) == 1000
 
