@@ -351,9 +351,10 @@ def interruptions(desk: Desk, _: random.Random) -> None:
     desk.export("SELECT 1 AS older").chmod(0o640)
     before = desk.contents()
     for number in (signal.SIGINT, signal.SIGTERM, signal.SIGKILL):
+        begun = desk.fetched_bytes() + 500_000
         # This join would take hours.
         command = desk.spawn("SELECT count(*) AS n FROM long a JOIN long b ON a.n % 2 = b.n % 2", "-o", desk.file)
-        wait_until("a draft", lambda: len(desk.contents()) > len(before))
+        wait_until("the export reads", lambda begun=begun: desk.fetched_bytes() > begun)
         command.send_signal(number)
         if number == signal.SIGKILL:
             command.communicate()
