@@ -21,7 +21,7 @@ PARTITIONS = 2
 FILTER = {"view.keys": "ACME,INIT", "view.key.prefixes": "FX."}
 CLIENTS = ("kcat", *group_failures.PROTOCOLS)
 # These commit only the offsets of records that the application has got, as on a compacted topic.
-COMMITS_ONLY_RECORDS: tuple[str, ...] = ()
+COMMITS_ONLY_RECORDS = ("franz-go", "sarama", "kafkajs")
 
 
 def is_kept(line: str) -> bool:
