@@ -70,7 +70,7 @@ fn partitions_to_search(
     only: Option<i32>,
 ) -> Result<Vec<i32>, ApiError> {
     Right::on_topic(AclOperation::Read, name).require(client)?;
-    let topic = topics::find(client, name)?;
+    let topic = topics::find_readable(client, name)?;
     Ok(match only {
         Some(index) => vec![partitions::find(&topic, index)?.index],
         None => topic.partitions.keys().copied().collect(),

@@ -102,7 +102,10 @@ async fn get_latest(
     let turn = session.api.reads.turn(&session).await?;
     let preparing = session.work(move |client, _| {
         Right::on_topic(AclOperation::Read, &name).require(client)?;
-        named_partitions(&topics::find(client, &name)?, params.partition.as_deref())
+        named_partitions(
+            &topics::find_readable(client, &name)?,
+            params.partition.as_deref(),
+        )
     });
     let partitions = preparing.await?;
     query.partitions = Some(partitions.iter().map(|one| one.index).collect());
