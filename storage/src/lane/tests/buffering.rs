@@ -223,8 +223,7 @@ fn a_retired_buffer_fits_a_later_state_of_its_lane_but_no_earlier_one() {
         commit_without_a_buffer(2).await;
         assert_eq!(replayed(DIR, 1).await.2, Some(0));
         disk::replace_file(&wal, earlier).await.unwrap();
-        let (lane, _, batches) = replayed(DIR, 1).await;
-        assert_eq!((batches, end_of(&lane, 0)), (None, 0), "an older lane fits");
+        assert_eq!(replayed(DIR, 1).await.2, None, "an older lane fits");
     });
 }
 

@@ -380,8 +380,8 @@ async fn lose_an_index_and_members(dir: PathBuf, damaged: &[usize]) {
     disk::remove_file(merged.path()).await.unwrap();
     lane.table_files.close(merged.id());
     drop(merged);
-    // This read finds out that the index is gone.
-    is_readable(&lane, key(1), Offset(0)).await;
+    // This read finds out that the index is gone. The truncation has only cached the first page.
+    assert!(!is_readable(&lane, key(PARTITIONS - 1), Offset(0)).await);
     tended(&lane, SIXTH_VERSION, 2).await;
 
     for (number, table) in members.iter().enumerate() {
