@@ -9,7 +9,9 @@ use crate::test_cluster::{ID, TestCluster, auto, given, map};
 use crate::{Command, Edit, FIFTH_VERSION, SIXTH_VERSION, snapshot};
 
 impl Golden for Edit<ViewDefinition> {
-    const BYTES: &'static [u8] = b"";
+    const BYTES: &'static [u8] = b"\x04\x01c\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
+        \xee\xff\xff\xff\x89\x00\x00\x00\xef\xff\xff\xfffedcba98765432100123456789abcdef\x01mine\
+        \xff\xff\xff\xffalice\xff\xff\xff10.0.0.1\xb7\xff\xff\xff\x01\x00\x00\x00";
 
     fn sample() -> Self {
         let creation = CreateView::sample();
@@ -26,7 +28,10 @@ impl Golden for Edit<ViewDefinition> {
 }
 
 impl Golden for CreateView {
-    const BYTES: &'static [u8] = b"";
+    const BYTES: &'static [u8] = b"\xa0\x00a\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
+        \xee\xff\xff\xff\x01\x89\x00\x00\x00\xee\xff\xff\xffmine\xff\xff\xff\xff0123456789abcdef\
+        ticks\xff\xff\xff\x03\x00\x00\x00\x02\x00alice\xff\xff\xff10.0.0.1\xb9\xff\xff\xff\x01\
+        \x00\x00\x00";
 
     fn sample() -> Self {
         CreateView {
@@ -42,7 +47,9 @@ impl Golden for CreateView {
 }
 
 impl Golden for AlterView {
-    const BYTES: &'static [u8] = b"";
+    const BYTES: &'static [u8] = b"\xa1\x00E\x00\x00\x00view.keys\x89\x00\x00\x00\xf7\xff\xff\
+        \xff\x02\x01ACME\xff\xff\xff\xff0123456789abcdef\x01\xdd\xff\xff\xff\x01\x00\x00\x00\x01\
+        alice\xff\xff\xff10.0.0.1";
 
     fn sample() -> Self {
         let creation = CreateView::sample();
