@@ -130,10 +130,9 @@ fn the_latest_of_a_key_comes_from_the_store_and_is_not_absent_without_it() {
     node.good(&format!("topic create t -p 1 -c key.index=true {TIERED}"));
     for input in ["a=1\nb=2\n", "b=3\nc=4\n"] {
         assert_eq!(node.run("topic produce t -K =", input).code, Some(0));
-        await_status(&mut node.client(), "t", |it| {
-            is_uploaded(it) && it.local_start == it.high_watermark
-        });
+        await_status(&mut node.client(), "t", is_uploaded);
     }
+    await_remote(&mut node.client(), "t");
     let files = stored(&site, "data");
     for (path, _) in &files {
         fs::remove_file(path).unwrap();
