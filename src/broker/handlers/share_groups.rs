@@ -8,6 +8,7 @@ use streambus_broker_coordinators::requests::GroupRequest;
 use streambus_broker_kafka::access::{Operation, ResourceName};
 use streambus_broker_kafka::call::Call;
 use streambus_broker_kafka::call::topics::{NOWHERE, partition};
+use streambus_broker_kafka::call::views::IS_A_VIEW;
 use streambus_broker_kafka::close_reason::CloseReason;
 use streambus_broker_kafka::request_memory::Steps;
 use streambus_proto::error_code::ErrorCode;
@@ -43,6 +44,15 @@ pub(crate) async fn heartbeat<'a>(
     call: &Call,
     request: &ShareGroupHeartbeatRequest<'a>,
 ) -> Result<ShareGroupHeartbeatResponse<'a>, CloseReason> {
+    let mut steps = Steps::default();
+    for name in request.subscribed_topic_names.iter().flatten() {
+        steps.next().await;
+        if call.is_view(&name) {
+            let message =
+                "a share group cannot read a view; use a consumer group, or read the base";
+            return call.refuse(request, IS_A_VIEW, message).await;
+        }
+    }
     ask(
         call,
         &request.group_id,

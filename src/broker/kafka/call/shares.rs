@@ -22,7 +22,6 @@ use streambus_storage::PartitionKey;
 
 use super::Call;
 use super::topics::partition;
-use super::views::IS_A_VIEW;
 use crate::access::Operation::{Describe, Read, Write};
 use crate::access::ResourceName::{Group, Topic};
 use crate::host::Host;
@@ -110,9 +109,6 @@ impl<H: Host> Call<H> {
             GroupRequest::ShareGroupHeartbeat(asked) => {
                 for name in asked.subscribed_topic_names.iter().flatten() {
                     self.authorize(Describe, Topic(&name))?;
-                    if self.is_view(&name) {
-                        return Err(IS_A_VIEW);
-                    }
                 }
             }
             _ => {}

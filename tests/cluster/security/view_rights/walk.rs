@@ -166,17 +166,21 @@ impl Walker {
         CodeReader::codes(api, version, &answer)
     }
 
-    fn check(&mut self, api: &Api, version: i16) {
-        let what = format!("{} v{version}", api.name);
+    /// Says how the API differs from its row, if it does.
+    fn check(&mut self, api: &Api, version: i16) -> Option<String> {
         let of_view = self.ask(api, version, "view", Some("view.of=ticks view.keys=A"));
-        if column(api) != "Refuses" {
-            let of_topic = self.ask(api, version, "twin", Some("retention.ms=-1"));
-            assert_eq!(of_view, of_topic, "{what}");
-        } else if !of_view.contains(&ErrorCode::InvalidTopicException.code().into()) {
-            let is_outspoken = OUTSPOKEN.split(' ').any(|name| name == api.name);
-            assert!(!is_outspoken, "{what}: {of_view:?}");
-            assert_eq!(of_view, self.ask(api, version, "none", None), "{what}");
-        }
+        let refusal = i64::from(ErrorCode::InvalidTopicException.code());
+        let expected = if column(api) != "Refuses" {
+            self.ask(api, version, "twin", Some("retention.ms=-1"))
+        } else if of_view.contains(&refusal) {
+            return None;
+        } else if OUTSPOKEN.split(' ').any(|name| name == api.name) {
+            vec![refusal]
+        } else {
+            self.ask(api, version, "none", None)
+        };
+        let name = &api.name;
+        (of_view != expected).then(|| format!("{name} v{version}: {of_view:?}, not {expected:?}"))
     }
 }
 
@@ -213,6 +217,7 @@ fn each_api_does_with_a_view_what_its_row_says() {
         .wire
         .ask(&versions, 3, |it| it.api_keys.iter().collect());
     let mut checked = 0;
+    let mut breaches = Vec::new();
     for row in served {
         let api = api(row.api_key);
         if column(&api) == "NoTopic" {
@@ -222,10 +227,12 @@ fn each_api_does_with_a_view_what_its_row_says() {
             assert_eq!(names_topic, api.name == "DescribeQuorum", "{}", api.name);
             continue;
         }
-        walker.check(&api, row.min_version.max(api.request.versions.first));
-        walker.check(&api, row.max_version);
+        let first = row.min_version.max(api.request.versions.first);
+        breaches.extend(walker.check(&api, first));
+        breaches.extend(walker.check(&api, row.max_version));
         checked += 1;
     }
+    assert!(breaches.is_empty(), "{breaches:#?}");
     assert!(checked >= 48, "{checked}");
     let client = &mut walker.client;
     assert_eq!(consume(client, "ticks"), [b"shown-A", b"other-B"]);
