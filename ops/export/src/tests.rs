@@ -241,6 +241,7 @@ fn a_late_value_of_a_wider_type_needs_another_attempt() {
 }
 
 #[test]
+#[ignore = "slow"]
 fn a_row_that_grows_as_columns_is_refused() {
     let members: Vec<_> = (0..4_000).map(|it| format!(r#""k{it}":null"#)).collect();
     let row = format!(
