@@ -100,7 +100,10 @@ impl CreatedBackup {
         self.omissions.iter().any(|one| {
             matches!(
                 one,
-                Omission::NamedTopic(_) | Omission::Schemas(_) | Omission::BeyondCut(_)
+                Omission::NamedTopic(_)
+                    | Omission::ViewBase { .. }
+                    | Omission::Schemas(_)
+                    | Omission::BeyondCut(_)
             )
         })
     }

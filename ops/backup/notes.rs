@@ -309,6 +309,16 @@ pub enum Omission {
         "view {0} is not in the backup: the pattern does not choose it, or this user may not see its base"
     )]
     View(String),
+    /// The records of a chosen view.
+    #[error(
+        "the records of view {view} are not in the backup, because the pattern does not choose its base {base}"
+    )]
+    ViewBase {
+        /// The view.
+        view: String,
+        /// Its base.
+        base: String,
+    },
     /// A group that has other state than offsets.
     #[error("group {id:?} is not in the backup, because it is a {kind} group")]
     GroupOfType {

@@ -112,7 +112,10 @@ fn chosen_topics_have_only_the_chosen_views_and_a_time_rewinds_their_groups() {
     let alone = old.json("backup create --to base --topics ticks");
     assert_eq!(alone["views"], 0);
     assert!(alone["omissions"].to_string().contains("view mine is not"));
-    let view = old.json("backup create --to view --topics mine");
+    let short = old.refused("backup create --to short --topics mine");
+    assert!(short.contains("--allow-partial"), "{short}");
+    let view = old.json("backup create --to view --topics mine --allow-partial");
+    assert!(view["omissions"].to_string().contains("its base ticks"));
     assert_eq!([&view["views"], &view["records"]], [1, 0], "{view}");
 
     old.back_up();

@@ -34,6 +34,12 @@ impl Survey {
         for view in topics.iter().filter(|it| it.is_view()) {
             let base = by_name.get(view.stored_name());
             if let Some(base) = base.filter(|_| is_chosen(&view.name, pattern)) {
+                if !is_chosen(&base.name, pattern) {
+                    self.omissions.push(Omission::ViewBase {
+                        view: view.name.to_string(),
+                        base: base.name.to_string(),
+                    });
+                }
                 self.contents.views.push(SavedView {
                     name: view.name.to_string(),
                     id: view.id.to_string(),
