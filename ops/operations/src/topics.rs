@@ -112,6 +112,11 @@ impl TopicEdit {
             resize::check(client, name, factor)?;
         }
         self.submit(client, name, true)?;
+        if self.settings.iter().any(|it| it.name.starts_with("view."))
+            && let Ok(topic) = find(client, name)
+        {
+            views::refuse_copy(client, &topic)?;
+        }
         if !dry_run {
             self.submit(client, name, false)?;
         }

@@ -22,6 +22,17 @@ pub fn refuse(topic: &Topic) -> Result<()> {
     )))
 }
 
+/// Refuses a change of a view that a link would undo, which could bring a revoked key back.
+pub fn refuse_copy(client: &mut Client, topic: &Topic) -> Result<()> {
+    let Some(link) = streambus_mirror::link_of_view(client, topic) else {
+        return Ok(());
+    };
+    Err(ErrorKind::Conflict.because(format!(
+        "view {} follows link {link}, which would undo this; change it at the source",
+        topic.name
+    )))
+}
+
 /// The views of these topics that the user may describe, by name.
 pub fn of(client: &mut Client, bases: &[&str]) -> Result<Vec<Topic>> {
     let bases = BTreeSet::from_iter(bases);

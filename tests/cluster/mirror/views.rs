@@ -48,6 +48,7 @@ fn a_view_follows_with_its_keys_its_owner_its_acls_and_its_offsets() {
     });
     mirror.good("mirror verify dr");
 
+    mirror.refuses("topic alter mine --remove view.keys=A", "follows link dr");
     source.good("topic alter mine --add view.keys=C --remove view.keys=A");
     await_keys(&mirror, "mine", Some("B,C"));
     assert_eq!(mirror.good("topic consume mine").out, "2\n3\n");
