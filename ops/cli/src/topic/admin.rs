@@ -67,6 +67,17 @@ impl Create {
             }
             created => created?,
         };
+        let describe = client.check_right(RightQuery {
+            operation: AclOperation::Describe,
+            resource_type: ResourceType::Topic,
+            name: &self.name,
+            is_quiet: true,
+            change: None,
+        });
+        if describe.is_ok_and(|it| !it.is_allowed) {
+            eprintln!("topic {} created; this user may not describe it", self.name);
+            return Ok(());
+        }
         let topic = client.wait_for_topic(&self.name)?;
         if let Some(base) = &topic.view_of {
             let partitions = count(topic.partitions.len() as u64, "partition");
