@@ -29,6 +29,7 @@ const OTHER_NAMES: &[&str] = &[
     "config.properties.exclude",
     "delivery.timeout.ms",
     "enable.idempotence",
+    "fetch.max.wait.ms",
     "fetch.min.bytes",
     "group.id",
     "group.instance.id",
