@@ -153,13 +153,14 @@ fn a_fetch_waits_past_hidden_records_for_a_match_or_its_deadline() {
             assert_eq!(summary(&parked.await), (vec![], 45));
             assert!(began.elapsed() >= WAIT);
         }
-        // Each of the six fetches reads when it comes, and when it is answered.
+        // Each of the six fetches reads when it comes, and when it is answered. The first record of
+        // each partition creates its log, which is a new version and causes a further read.
         let text = desk.rig.node.metrics();
         let reads = text.lines().filter(|line| {
             line.starts_with("streambus_fetch_stage_seconds_count") && line.contains("\"read\"")
         });
         let count = |line: &str| line.rsplit(' ').next().unwrap().parse::<u64>().unwrap();
-        assert_eq!(reads.map(count).sum::<u64>(), 12);
+        assert_eq!(reads.map(count).sum::<u64>(), 6 * 2 + 3);
     });
 }
 
@@ -245,19 +246,19 @@ fn a_parked_fetch_follows_a_new_filter_and_the_deletion_of_its_view() {
         desk.write(0, "aaaa").await;
         sleep(MOMENT).await;
         set_keys("b,c").await;
-        desk.write(0, "bb").await;
+        desk.write(0, "bab").await;
         let written = now();
-        assert_eq!(summary(&parked.await), (vec![1, 6, 7], 8));
+        assert_eq!(summary(&parked.await), (vec![1, 6, 8], 9));
         assert!(written.elapsed() < MOMENT);
 
         desk.write(0, "d").await;
-        let parked = desk.park(at(VIEW, 0, 8), 1).await;
+        let parked = desk.park(at(VIEW, 0, 9), 1).await;
         set_keys("d").await;
         let changed = now();
-        assert_eq!(summary(&parked.await), (vec![8], 9));
+        assert_eq!(summary(&parked.await), (vec![9], 10));
         assert!(changed.elapsed() < MOMENT);
 
-        let parked = desk.park(at(VIEW, 0, 9), 1).await;
+        let parked = desk.park(at(VIEW, 0, 10), 1).await;
         let id = desk.client.log_of(&TopicPartition::new(VIEW, 0)).unwrap();
         let recorder = &desk.rig.recorder;
         assert!(desk.client.delete_topic(VIEW, id.topic, 1, recorder).await);
