@@ -112,8 +112,13 @@ fn the_later_records_follow_the_latest_ones_also_behind_an_open_transaction() {
         ("--latest --isolation uncommitted", "only committed"),
         ("--latest --follow --save-offsets f", "read past"),
         ("--latest --keys %zz", "two hex digits"),
+        (
+            &format!("--latest --keys {}", "a,".repeat(20_000)),
+            "repeat the flag",
+        ),
     ] {
         let ran = faces.run(&format!("topic consume t {flags}"));
+        assert!(ran.errors.len() < 1_000, "{ran:?}");
         assert!(
             ran.code != Some(0) && ran.errors.contains(words),
             "{flags}: {ran:?}"

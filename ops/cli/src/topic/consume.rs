@@ -24,7 +24,7 @@ use streambus_terminal::progress::Progress;
 
 use super::codecs::{RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
-use super::consume_latest::{KeyList, NextPositions, all_keys, print_latest, save_positions};
+use super::consume_latest::{NextPositions, all_keys, print_latest, save_positions};
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
 use super::outages::{Outages, note_open_transactions, note_truncations};
@@ -97,7 +97,7 @@ pub(super) struct Consume {
     /// with --latest, only these keys: with commas between them, and %2C for a comma or any other
     /// byte; may be repeated
     #[argh(option)]
-    keys: Vec<KeyList>,
+    keys: Vec<String>,
     /// with --latest, write where the later records begin to this file, for --from from-file:PATH
     #[argh(option)]
     save_offsets: Option<PathBuf>,
@@ -323,7 +323,7 @@ impl Consume {
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<(), CliError> {
-        printer.keys = all_keys(&self.keys);
+        printer.keys = all_keys(&self.keys)?;
         note_open_transactions(client, partitions);
         let positions = print_latest(client, partitions, printer)?;
         progress.advance(printer.printed);

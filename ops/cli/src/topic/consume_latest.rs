@@ -5,12 +5,11 @@ use std::fmt::Write as _;
 use std::io::Write;
 use std::path::Path;
 
-use argh::FromArgValue;
 use streambus_client::blocking::{Client, KeyRecord, LatestQuery};
 use streambus_client::consumer::Bookmark;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::records::{BatchBuilder, BatchView, Codec, Header, NewRecord, Record};
-use streambus_rules::views;
+use streambus_rules::views::{self, FilterError};
 
 use super::printer::Printer;
 use crate::CliError;
@@ -18,32 +17,29 @@ use crate::CliError;
 /// Where the records after the latest ones begin.
 pub(super) type NextPositions = BTreeMap<TopicPartition, Bookmark>;
 
-/// A value of `--keys`. It is written as the keys of a view.
-#[derive(Debug)]
-pub(super) struct KeyList(Vec<Box<[u8]>>);
-
-impl FromArgValue for KeyList {
-    fn from_arg_value(text: &str) -> Result<KeyList, String> {
-        views::entries("it", text)
-            .map(KeyList)
-            .map_err(|error| match error {
-                views::FilterError::Empty(_) => "expected keys with commas between them".to_owned(),
-                views::FilterError::TooLarge {
-                    found, unit, most, ..
-                } => {
-                    format!(
-                        "it has {found} {unit}, but the limit is {most}; the flag may be repeated"
-                    )
-                }
-                error => error.to_string(),
-            })
+/// The keys of all values of `--keys`, each written as the keys of a view. `None` without a value.
+///
+/// The parser of flags does not do this, because its errors repeat the whole value.
+pub(super) fn all_keys(lists: &[String]) -> Result<Option<BTreeSet<Vec<u8>>>, CliError> {
+    let mut keys = BTreeSet::new();
+    for list in lists {
+        let entries = views::entries("--keys", list).map_err(refusal)?;
+        keys.extend(entries.into_iter().map(Vec::from));
     }
+    Ok((!lists.is_empty()).then_some(keys))
 }
 
-/// The keys of all lists. `None` without a list.
-pub(super) fn all_keys(lists: &[KeyList]) -> Option<BTreeSet<Vec<u8>>> {
-    let keys = lists.iter().flat_map(|list| &list.0);
-    (!lists.is_empty()).then(|| keys.map(|key| key.to_vec()).collect())
+/// Words an error of a view's list for `--keys`.
+fn refusal(error: FilterError) -> CliError {
+    CliError::Refused(match error {
+        FilterError::Empty(_) => "--keys is refused: it names no key".to_owned(),
+        FilterError::TooLarge {
+            found, unit, most, ..
+        } => format!(
+            "--keys has {found} {unit}, but the limit is {most}; repeat the flag for more keys"
+        ),
+        error => error.to_string(),
+    })
 }
 
 /// Prints the latest records of the printer's keys in these partitions, in the order of their logs.
