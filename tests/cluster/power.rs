@@ -11,6 +11,7 @@ use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_harness::http::Http;
 use streambus_harness::process::eventually;
+use streambus_harness::site::Site;
 use tempfile::TempDir;
 
 use crate::PROGRAM;
@@ -220,10 +221,11 @@ fn a_crash_buffer_survives_kills_and_goes_with_its_data_directory() {
 
 #[test]
 fn a_node_without_a_crash_buffer_syncs_and_says_so() {
-    let data = tempfile::tempdir().unwrap();
+    let site = Site::new(PROGRAM);
     let tmpfs = tmpfs();
     let folder = tmpfs.path().join("later");
-    let broker = start_with_buffers_in(&folder, data.path());
+    let settings = format!("node.cores=1 storage.crash_buffer_dir={}", folder.display());
+    let broker = site.start(0, &settings);
     let to = create_local_topic(&broker);
     let described = || say(&broker, "topic describe ticks");
     eventually("the node says it", || {
