@@ -100,7 +100,7 @@ pub const BUGS: [Bug; 59] = [
     },
     Bug {
         seeds: caches_locally,
-        ..bug("skip-the-crash-buffer", Rule::LostWrite, 20)
+        ..bug("skip-the-crash-buffer", Rule::TwoValues, 20)
     },
     bug("no-directory-sync", Rule::LostWrite, 400),
     bug("recycle-too-early", Rule::Liveness, 40),
