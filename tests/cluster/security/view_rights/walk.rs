@@ -3,7 +3,7 @@
 
 use streambus_proto::ids::{Offset, TopicId};
 use streambus_proto::in_process::OWN_SOFTWARE;
-use streambus_proto::messages::ApiVersionsRequest;
+use streambus_proto::messages::{ApiVersionsRequest, ShareFetchRequest, share_fetch_request};
 
 use super::*;
 use crate::entries::requests::api;
@@ -17,7 +17,7 @@ const TABLE: &str = include_str!("../../../../src/broker/handlers/table.rs");
 /// requests fail before the topic matters.
 const OUTSPOKEN: &str = "Produce DeleteRecords AddPartitionsToTxn WriteTxnMarkers ElectLeaders \
     CreatePartitions AlterPartitionReassignments DescribeProducers DescribeTiers TakeCut \
-    ShareGroupHeartbeat ShareFetch MirrorAppend SettleMirror PrepareRewind";
+    ShareGroupHeartbeat MirrorAppend SettleMirror PrepareRewind";
 
 /// The word in an API's row that says what it does with a view.
 fn column(api: &Api) -> &'static str {
@@ -168,9 +168,12 @@ impl Walker {
 
     /// Says how the API differs from its row, if it does.
     fn check(&mut self, api: &Api, version: i16) -> Option<String> {
-        let of_view = self.ask(api, version, "view", Some("view.of=ticks view.keys=A"));
+        // The name is also that of the group. A share group needs one without committed offsets.
+        let is_refused = column(api) == "Refuses";
+        let name = if is_refused { "shut" } else { "view" };
+        let of_view = self.ask(api, version, name, Some("view.of=ticks view.keys=A"));
         let refusal = i64::from(ErrorCode::InvalidTopicException.code());
-        let expected = if column(api) != "Refuses" {
+        let expected = if !is_refused {
             self.ask(api, version, "twin", Some("retention.ms=-1"))
         } else if of_view.contains(&refusal) {
             return None;
@@ -184,6 +187,25 @@ impl Walker {
     }
 }
 
+/// The generic request has acknowledgements, so it opens no session and reaches no topic.
+fn assert_no_share_is_fetched(wire: &mut Wire, view: TopicId) {
+    let topic = share_fetch_request::FetchTopic {
+        topic_id: view,
+        partitions: vec![share_fetch_request::FetchPartition::default()].into(),
+    };
+    let request = ShareFetchRequest {
+        group_id: Some("shut".into()),
+        member_id: Some("m".into()),
+        topics: vec![topic].into(),
+        ..Default::default()
+    };
+    let code = wire.ask(&request, 2, |answer| {
+        let topic = answer.responses.iter().next().unwrap();
+        topic.partitions.iter().next().unwrap().error_code
+    });
+    assert_eq!(code, ErrorCode::InvalidTopicException.code());
+}
+
 #[test]
 fn each_api_does_with_a_view_what_its_row_says() {
     let site = Site::new(PROGRAM);
@@ -193,7 +215,7 @@ fn each_api_does_with_a_view_what_its_row_says() {
     // The requests name groups and transactional ids too, whose coordinators must have loaded.
     let offsets = [(TopicPartition::new("ticks", 0), Offset(0))].into();
     client.set_committed_offsets("loaded", &offsets).unwrap();
-    for name in ["view", "twin", "none"] {
+    for name in ["view", "shut", "twin", "none"] {
         client.committed_offsets(name).unwrap();
         let config = ProducerConfig::default();
         drop(
@@ -235,6 +257,7 @@ fn each_api_does_with_a_view_what_its_row_says() {
     assert!(breaches.is_empty(), "{breaches:#?}");
     assert!(checked >= 48, "{checked}");
     let client = &mut walker.client;
+    assert_no_share_is_fetched(&mut walker.wire, client.wait_for_topic("shut").unwrap().id);
     assert_eq!(consume(client, "ticks"), [b"shown-A", b"other-B"]);
     let after = client.wait_for_topic("ticks").unwrap();
     assert_eq!((after.id, after.partitions.len()), (base.id, 1));
