@@ -31,7 +31,8 @@ pub(super) struct CreateBackup {
     #[argh(switch)]
     full: bool,
     /// go on without partitions and groups that have no leader; only --id restores such a backup.
-    /// Also exit with 0 if it lacks a named topic, a view's base, schemas, or one end for all topics
+    /// Also exit with 0 if it lacks a named topic, a view's base, schemas, or one end for all
+    /// topics
     #[argh(switch)]
     allow_partial: bool,
     /// exit with 0 also if a transaction may be in only some of its partitions
