@@ -20,7 +20,7 @@ const EMPTY_NOTES_KEYS: usize = 8;
 
 /// Differs between two logs of a partition that may have other records at the same offsets: the
 /// sequence number of its creation, and the number of its truncations.
-pub(crate) type LogIdentity = (u64, u32);
+pub(crate) type LogGeneration = (u64, u32);
 
 /// The keys of the batches that begin within some offsets.
 #[derive(Debug)]
@@ -106,14 +106,14 @@ impl KeyNotes {
 /// The notes of a lane's partitions.
 #[derive(Debug, Default)]
 pub(crate) struct RecentKeys {
-    partitions: PartitionMap<(LogIdentity, KeyNotes)>,
+    partitions: PartitionMap<(LogGeneration, KeyNotes)>,
     /// The sum of their weights.
     weight: usize,
 }
 
 impl RecentKeys {
     /// The notes of a partition, if they are of this log.
-    pub(crate) fn get(&self, key: PartitionKey, log: LogIdentity) -> Option<&KeyNotes> {
+    pub(crate) fn get(&self, key: PartitionKey, log: LogGeneration) -> Option<&KeyNotes> {
         let (noted_log, notes) = self.partitions.get(&key)?;
         (*noted_log == log).then_some(notes)
     }
@@ -123,7 +123,7 @@ impl RecentKeys {
     pub(crate) fn add(
         &mut self,
         key: PartitionKey,
-        log: LogIdentity,
+        log: LogGeneration,
         mut notes: KeyNotes,
         flushed_end: Offset,
     ) {
@@ -153,7 +153,7 @@ mod tests {
 
     use super::*;
 
-    const LOG: LogIdentity = (1, 0);
+    const LOG: LogGeneration = (1, 0);
 
     fn partition(index: i32) -> PartitionKey {
         let topic = TopicId([7; 16]);

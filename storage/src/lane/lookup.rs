@@ -23,7 +23,7 @@ use crate::key_scan::{
 };
 use crate::memtable::MemBatch;
 use crate::partition::{Partition, TableRange};
-use crate::recent_keys::{KeyNotes, LogIdentity};
+use crate::recent_keys::{KeyNotes, LogGeneration};
 use crate::table::filter::FilterKey;
 use crate::table::footer::KeyFilter;
 
@@ -51,7 +51,7 @@ pub struct SearchScope {
 /// The state of a partition at the start of a search.
 #[derive(Debug, Clone, Copy)]
 struct LogAtStart {
-    identity: LogIdentity,
+    identity: LogGeneration,
     clean_requests: u32,
     flushed_end: Offset,
 }
@@ -113,7 +113,7 @@ impl Lane {
     }
 }
 
-fn identity(partition: &Partition) -> LogIdentity {
+fn identity(partition: &Partition) -> LogGeneration {
     (partition.created_sequence, partition.truncations)
 }
 

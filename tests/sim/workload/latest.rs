@@ -30,29 +30,29 @@ const WRITES_MAX: usize = 100;
 const PASS_LIMIT: Duration = Duration::from_mins(3);
 
 /// The base or a view, and which records it shows.
-struct Source {
+struct LatestSource {
     name: &'static str,
     filter: &'static [(&'static str, &'static str)],
     shows: fn(&ShownRecord) -> bool,
 }
 
-const SOURCES: [Source; 4] = [
-    Source {
+const SOURCES: [LatestSource; 4] = [
+    LatestSource {
         name: BASE,
         filter: &[],
         shows: |_| true,
     },
-    Source {
+    LatestSource {
         name: "latest-of-keys",
         filter: &[("view.keys", "k3,k5,k40,k99")],
         shows: |record| matches!(&*record.key, b"k3" | b"k5" | b"k40"),
     },
-    Source {
+    LatestSource {
         name: "latest-of-prefix",
         filter: &[("view.key.prefixes", "k2")],
         shows: |record| record.key.starts_with(b"k2"),
     },
-    Source {
+    LatestSource {
         name: "latest-of-header",
         filter: &[("view.header", "side"), ("view.header.values", "buy")],
         shows: |record| record.value.as_deref() == Some(MARKED),
@@ -107,7 +107,7 @@ impl LatestCaller {
     /// Creates the views, and turns the key index on. Returns whether all that has worked.
     async fn prepare(&self) -> bool {
         let client = &self.client;
-        for Source { name, filter, .. } in &SOURCES[1..] {
+        for LatestSource { name, filter, .. } in &SOURCES[1..] {
             if client.create_view(name, BASE, filter).await.is_err() {
                 return false;
             }
@@ -134,7 +134,7 @@ impl LatestCaller {
     }
 
     /// Returns whether the call and both reads have worked.
-    async fn compare(&self, source: &Source, base: &TopicPartition) -> bool {
+    async fn compare(&self, source: &LatestSource, base: &TopicPartition) -> bool {
         let is_compared = self.try_to_compare(source, base).await.is_some();
         if !is_compared {
             // The leader may have moved.
@@ -143,7 +143,7 @@ impl LatestCaller {
         is_compared
     }
 
-    async fn try_to_compare(&self, source: &Source, base: &TopicPartition) -> Option<()> {
+    async fn try_to_compare(&self, source: &LatestSource, base: &TopicPartition) -> Option<()> {
         let scene = &self.scene;
         let place = self.client.replicas_of(base)?;
         let terms = FetchTerms {

@@ -91,7 +91,8 @@ async fn look_up(
 
 /// The latest committed record of a key.
 ///
-/// The topic must be compacted or have `key.index`, or be a view of such a topic. A deleted key is 404.
+/// The topic must be compacted or have `key.index`, or be a view of such a topic. A deleted key is
+/// 404.
 #[utoipa::path(get, path = "/topics/{topic}/keys/{key}", tag = "records", params(KeyQuery), responses((status = 200, body = LatestRecord)))]
 async fn get_key(
     session: Session,
