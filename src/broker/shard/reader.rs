@@ -211,7 +211,7 @@ impl PartitionReader {
 
     /// Begins a search for the newest committed records of keys. `offsets` must be those that a
     /// `read_committed` consumer of `hosted` sees now.
-    pub(super) fn begin_key_search<O: SearchOwner>(
+    pub(super) fn key_search<O: SearchOwner>(
         &self,
         hosted: &HostedPartition,
         offsets: Range<Offset>,

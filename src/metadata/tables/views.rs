@@ -3,7 +3,7 @@
 //! A view shares the names and ids of topics, but it is no [`crate::Topic`]. So code that places,
 //! stores or copies partitions never meets one. `topic_views.rs` has the look-ups that find views.
 
-use std::net::IpAddr;
+use core::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use rkyv::{Archive, Deserialize, Serialize};
@@ -39,7 +39,7 @@ const FILTER_SETTINGS: [&str; 4] = [KEYS, KEY_PREFIXES, HEADER, HEADER_VALUES];
 /// Those of them that are lists.
 const LISTS: [&str; 3] = [KEYS, KEY_PREFIXES, HEADER_VALUES];
 
-/// A view, by the ids of its base and of itself.
+/// A view, by its own id and that of its base.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct ViewDefinition {
     /// The view's stored name.

@@ -73,7 +73,7 @@ impl Question for FindKeys {
                 work: LongWork::default(),
             };
             let reader = led.reader(key);
-            let search = reader.begin_key_search(&led, start..end, self.limits, owner);
+            let search = reader.key_search(&led, start..end, self.limits, owner);
             (reader, Box::new(search), led.tail_at(key, end))
         };
         let deadline = tier_deadline(&shard.image);

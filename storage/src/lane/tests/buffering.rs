@@ -138,7 +138,8 @@ fn buffered_batches_share_a_commit_each_millisecond_unless_another_record_needs_
                     lane.append(key(1), LeaderEpoch(4), &unbuffered).unwrap();
                     sleep(MOMENT).await;
                 } else {
-                    sleep(Duration::from_millis(1).saturating_sub(began.elapsed()) + MOMENT).await;
+                    // Simulated timers fire late.
+                    sleep(Duration::from_micros(1_200).saturating_sub(began.elapsed())).await;
                 }
                 assert_eq!(open_commit(), first + 2, "round {round}");
             }
