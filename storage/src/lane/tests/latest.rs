@@ -263,6 +263,29 @@ fn the_key_index_spares_a_scan_of_the_history_and_a_limit_is_an_error() {
 }
 
 #[test]
+fn the_key_index_does_not_hide_the_hole_of_a_repair() {
+    let dir = tempfile::tempdir().unwrap();
+    run_alone(async {
+        let (lane, _, _) = started(dir.path(), small()).await;
+        lane.set_key_index(key(0), true);
+        let lost = append_keys(&lane, 0..100).await;
+        let mut hole = BatchBuilder::new(Codec::None);
+        hole.stretch_to(9);
+        append(&lane, key(0), &hole.build()).await;
+        let end = append_keys(&lane, 100..200).await;
+        flushed(&lane, 0).await;
+        let scope = scope(key(0), Offset(0), end);
+        let mut search = lane.begin_key_search(scope, NO_LIMITS, Searcher::new(1));
+        let absent = names([9_999]);
+        Box::pin(search.search_lane(Some(&absent))).await.unwrap();
+        assert_eq!(search.oldest_empty_batch(), Some(lost));
+        drop(search);
+        lane.close().await.unwrap();
+    })
+    .unwrap();
+}
+
+#[test]
 fn memory_is_scanned_once_in_steps_and_again_after_a_truncation() {
     let dir = tempfile::tempdir().unwrap();
     run_alone(async {
