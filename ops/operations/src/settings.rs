@@ -13,7 +13,7 @@ use streambus_settings::layers::ConfigSource;
 use streambus_settings::{Setting, table};
 
 use crate::nodes::Node;
-use crate::{ErrorKind, Hint, Result, topics};
+use crate::{ErrorKind, Hint, Result, topics, views};
 
 /// Whose settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -75,6 +75,9 @@ impl SettingsOwner<'_> {
             for change in &mut changes {
                 change.name = broker_name(&change.name)?.to_owned();
             }
+        }
+        if let Self::Topic(name) = self {
+            views::check_changes(client, name, &changes)?;
         }
         let altered = if let Self::Group(id) = self {
             client.alter_configs_of(ConfigOwner::Group, id, &changes, dry_run)

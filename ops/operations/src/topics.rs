@@ -90,6 +90,9 @@ pub fn named_or_all(client: &mut Client, names: &[String]) -> Result<Vec<Topic>>
 /// Creates a topic. It does not wait for the leaders.
 pub fn create(client: &mut Client, new: &NewTopic, dry_run: bool) -> Result<CreatedTopic> {
     check_name(&new.name)?;
+    for (setting, value) in &new.configs {
+        views::check_length(setting, value)?;
+    }
     Ok(client.add_topic(new, dry_run)?)
 }
 
@@ -111,12 +114,8 @@ impl TopicEdit {
         if let Some(factor) = self.replication_factor {
             resize::check(client, name, factor)?;
         }
+        views::check_changes(client, name, &self.settings)?;
         self.submit(client, name, true)?;
-        if self.settings.iter().any(|it| it.name.starts_with("view."))
-            && let Ok(topic) = find(client, name)
-        {
-            views::refuse_copy(client, &topic)?;
-        }
         if !dry_run {
             self.submit(client, name, false)?;
         }

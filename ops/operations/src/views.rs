@@ -5,11 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation};
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
 use streambus_client::router::Topic;
 use streambus_proto::error_code::ErrorCode;
+use streambus_rules::views::{HEADER_VALUES, KEY_PREFIXES, KEYS, TEXT_BYTES_MAX, entries, escape};
 
-use crate::{ErrorKind, Result, partitions};
+use crate::{ErrorKind, Result, partitions, topics};
 
 /// Refuses a view for an operation on logs or replicas.
 pub fn refuse(topic: &Topic) -> Result<()> {
@@ -22,8 +23,33 @@ pub fn refuse(topic: &Topic) -> Result<()> {
     )))
 }
 
+/// Refuses the changes of a topic's settings that a broker would fail on without a reason, or would
+/// accept although they do not do what the user means.
+pub(crate) fn check_changes(
+    client: &mut Client,
+    name: &str,
+    changes: &[ConfigChange],
+) -> Result<()> {
+    for change in changes {
+        if let ConfigOperation::Set(value)
+        | ConfigOperation::Append(value)
+        | ConfigOperation::Subtract(value) = &change.operation
+        {
+            check_length(&change.name, value)?;
+        }
+    }
+    if changes.iter().any(|it| it.name.starts_with("view."))
+        && let Ok(view) = topics::find(client, name)
+        && view.is_view()
+    {
+        refuse_copy(client, &view)?;
+        check_removals(client, &view, changes)?;
+    }
+    Ok(())
+}
+
 /// Refuses a change of a view that a link would undo, which could bring a revoked key back.
-pub fn refuse_copy(client: &mut Client, topic: &Topic) -> Result<()> {
+fn refuse_copy(client: &mut Client, topic: &Topic) -> Result<()> {
     let Some(link) = streambus_mirror::link_of_view(client, topic) else {
         return Ok(());
     };
@@ -31,6 +57,47 @@ pub fn refuse_copy(client: &mut Client, topic: &Topic) -> Result<()> {
         "view {} follows link {link}, which would undo this; change it at the source",
         topic.name
     )))
+}
+
+/// Refuses a value that no request can carry. A broker would only close the connection.
+pub(crate) fn check_length(setting: &str, value: &str) -> Result<()> {
+    if value.len() <= TEXT_BYTES_MAX {
+        return Ok(());
+    }
+    Err(ErrorKind::Invalid.because(format!(
+        "{setting} has {} bytes, but the limit is {TEXT_BYTES_MAX}; for the keys of a view, use prefixes or several views",
+        value.len()
+    )))
+}
+
+/// Refuses to remove an item that the view lacks. A broker accepts that, as Kafka does, so a
+/// misspelled revocation would look done.
+fn check_removals(client: &mut Client, view: &Topic, changes: &[ConfigChange]) -> Result<()> {
+    for change in changes {
+        let mut lists = [KEYS, KEY_PREFIXES, HEADER_VALUES].into_iter();
+        let list = lists.find(|list| *list == change.name);
+        let (Some(list), ConfigOperation::Subtract(removed)) = (list, &change.operation) else {
+            continue;
+        };
+        let resource = ConfigResource::Topic(view.name.to_string());
+        let settings = client.describe_configs(&resource, false)?;
+        let setting = settings.into_iter().find(|setting| setting.name == list);
+        let text = setting
+            .and_then(|setting| setting.value)
+            .unwrap_or_default();
+        // The broker refuses a malformed list, and says why.
+        let present = entries(list, &text).unwrap_or_default();
+        let removed = entries(list, removed).unwrap_or_default();
+        let is_absent = |item: &Box<[u8]>| present.binary_search(item).is_err();
+        if let Some(absent) = removed.into_iter().find(is_absent) {
+            return Err(ErrorKind::Invalid.because(format!(
+                "{list} of view {} has no {}, so nothing was changed; check its spelling and case",
+                view.name,
+                escape(&absent)
+            )));
+        }
+    }
+    Ok(())
 }
 
 /// The views of these topics that the user may describe, by name.

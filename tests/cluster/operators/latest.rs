@@ -147,6 +147,13 @@ fn the_latest_of_a_view_is_what_its_consumer_has() {
     faces.http.bare(404, "GET /topics/header/keys/b");
     faces.http.bare(404, "GET /topics/keys/keys/c");
 
+    let many: Vec<String> = (0..7_000).map(|number| number.to_string()).collect();
+    let long = format!("view.keys={}", many.join(","));
+    for command in ["create many --set view.of=t --set", "alter keys --add"] {
+        let refusal = faces.run(&format!("topic {command} {long}")).errors;
+        assert!(refusal.contains("the limit is 32767"), "{refusal}");
+    }
+
     // A consumer does not go back for an added key, but this call finds it.
     faces.good("topic alter keys --add view.keys=c --remove view.keys=a");
     assert_eq!(values(&faces, "/topics/keys/latest"), json!(["4", "6+"]));
