@@ -39,6 +39,7 @@ const VALUE_BYTES: usize = 64 << 10;
 const BATCHES: usize = 40;
 
 const SECURED: &str = "needs a secured node: tested in `security`";
+const VIEWS: &str = "needs views: the simulator tests their exact values in `views`";
 
 /// How the names of series begin that `nodes`, `monitoring`, `bed`, `operators`, `tiers` and the
 /// services' runtime test.
@@ -61,7 +62,11 @@ const ELSEWHERE: [&str; 14] = [
 ];
 
 /// Series that nothing here can move, and why.
-const STILL: [(&str, &str); 15] = [
+const STILL: [(&str, &str); 19] = [
+    ("streambus_view_scanned_bytes_total", VIEWS),
+    ("streambus_view_decoded_bytes_total", VIEWS),
+    ("streambus_view_cache_bytes", VIEWS),
+    ("streambus_view_undecodable_total", VIEWS),
     ("streambus_scrape_names_hidden", SECURED),
     ("streambus_logins_total{result=\"success\"}", SECURED),
     ("streambus_logins_total{result=\"failure\"}", SECURED),
