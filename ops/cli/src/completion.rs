@@ -226,10 +226,10 @@ mod tests {
     #[test]
     fn each_shell_gets_its_own_form() {
         for (shell, verb, value) in [
-            (Shell::Zsh, "create:Create a topic.\n", "json:\n"),
+            (Shell::Zsh, "create:Create a topic or a view.\n", "json:\n"),
             (
                 Shell::Fish,
-                "create\tCreate a topic.\n",
+                "create\tCreate a topic or a view.\n",
                 "--format=json\t\n",
             ),
         ] {

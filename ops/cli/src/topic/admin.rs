@@ -21,7 +21,7 @@ use crate::confirm::Consent;
 use crate::connect::{connect, pair};
 use crate::{CliError, shortfall};
 
-/// Create a topic, or with --set view.of=TOPIC and a filter such as --set view.keys=A,B a view.
+/// Create a topic or a view.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "create")]
 pub(super) struct Create {
@@ -34,7 +34,8 @@ pub(super) struct Create {
     /// how many replicas of each (default: the broker's, usually 3 or one on each node)
     #[argh(option, short = 'r')]
     replication_factor: Option<i16>,
-    /// a setting as NAME=VALUE; may be repeated; -c and --config are the same
+    /// a setting as NAME=VALUE; may be repeated; -c and --config are the same. A view takes
+    /// view.of=TOPIC and a filter, such as view.keys=A,B
     #[argh(option, short = 's')]
     set: Vec<String>,
     /// the same as --set
