@@ -1,4 +1,5 @@
 // Gives kafkajs the codecs that it lacks.
+/* global Buffer, exports */
 'use strict'
 
 const { CompressionTypes, CompressionCodecs } = require('kafkajs')
