@@ -88,12 +88,14 @@ fn check_removals(client: &mut Client, view: &Topic, changes: &[ConfigChange]) -
         // The broker refuses a malformed list, and says why.
         let present = entries(list, &text).unwrap_or_default();
         let removed = entries(list, removed).unwrap_or_default();
-        let is_absent = |item: &Box<[u8]>| present.binary_search(item).is_err();
-        if let Some(absent) = removed.into_iter().find(is_absent) {
+        let mut absent = removed
+            .iter()
+            .filter(|item| present.binary_search(item).is_err());
+        if let Some(absent) = absent.next() {
             return Err(ErrorKind::Invalid.because(format!(
                 "{list} of view {} has no {}, so nothing was changed; check its spelling and case",
                 view.name,
-                escape(&absent)
+                escape(absent)
             )));
         }
     }

@@ -156,6 +156,10 @@ pub struct Steps {
 impl Steps {
     /// Call before each entry.
     #[inline]
+    #[expect(
+        clippy::should_implement_trait,
+        reason = "it returns a future, and no item"
+    )]
     pub fn next(&mut self) -> impl Future<Output = ()> {
         self.take(1)
     }

@@ -299,14 +299,14 @@ impl DecodedBatches {
             if planted::on("hide-the-markers-of-a-view") && bytes.is_none() {
                 continue;
             }
-            let matched = MatchedRecord {
+            let record = MatchedRecord {
                 batch: entry.batch as usize,
                 offset_delta: entry.offset_delta,
                 bytes,
             };
-            let copy = matched.counted_bytes() / Effort::COPIED_BYTES_PER_UNIT;
+            let copy = record.counted_bytes() / Effort::COPIED_BYTES_PER_UNIT;
             effort_max = effort_max.saturating_sub(copy);
-            found.push(matched);
+            found.push(record);
         }
     }
 
