@@ -224,6 +224,7 @@ impl PartitionReader {
         let scope = SearchScope {
             partition: self.key,
             trusted_from: tiered.map_or(offsets.start, |(_, end)| end),
+            seeks_holes: self.tier.is_some(),
             newest_aborted: newest_aborted.copied().collect(),
             offsets,
         };

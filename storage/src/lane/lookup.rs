@@ -24,7 +24,7 @@ use crate::key_scan::{
 use crate::memtable::MemBatch;
 use crate::partition::{Partition, TableRange};
 use crate::recent_keys::{KeyNotes, LogGeneration};
-use crate::table::filter::FilterKey;
+use crate::table::filter::{FilterKey, HOLE_HASH};
 use crate::table::footer::KeyFilter;
 
 /// The batches that are taken from memory at a time, unless the search skips.
@@ -44,6 +44,9 @@ pub struct SearchScope {
     pub offsets: Range<Offset>,
     /// The lane's batches before this offset are not read. The caller has better ones.
     pub trusted_from: Offset,
+    /// Whether the caller has another copy of what a repair has lost. The search then skips no
+    /// hole, so that [`KeySearch::oldest_empty_batch`] reports it.
+    pub seeks_holes: bool,
     /// The aborted transactions that the lane's owner has not passed in a snapshot yet.
     pub newest_aborted: Vec<AbortedTransaction>,
 }
@@ -392,6 +395,7 @@ impl<O: SearchOwner> KeySearch<O> {
         offsets: &Range<Offset>,
     ) -> Result<bool, SearchError> {
         let mut missing: Vec<u128> = self.scan.missing().into_iter().flatten().copied().collect();
+        missing.extend(self.scope.seeks_holes.then_some(HOLE_HASH));
         missing.sort_unstable();
         let mut page = None;
         // The next segment of each key. Most keys need only their last one.
@@ -403,11 +407,11 @@ impl<O: SearchOwner> KeySearch<O> {
         let mut searched = None;
         let mut has_read = false;
         while let Some((segment, hash)) = candidates.pop() {
-            if self.scan.seeks(hash) && searched != Some(segment) {
+            if self.seeks(hash) && searched != Some(segment) {
                 searched = Some(segment);
                 has_read |= self.search_segment(range, segment, offsets).await?;
             }
-            if self.scan.seeks(hash) {
+            if self.seeks(hash) {
                 let earlier = KeyFilter {
                     segments: segment - filter.first_segment,
                     ..*filter
@@ -417,6 +421,11 @@ impl<O: SearchOwner> KeySearch<O> {
             }
         }
         Ok(has_read)
+    }
+
+    /// Whether a key is still missing. A hole matters as long as any key is.
+    fn seeks(&self, hash: u128) -> bool {
+        self.scan.seeks(hash) || (hash == HOLE_HASH && !self.scan.is_done())
     }
 
     /// The last segment of a filter that may have the key.

@@ -33,6 +33,10 @@ const WAITING_BYTES_MAX: usize = 32 << 20;
 /// The entries between two yields. At about 50 ns each, this takes half a millisecond.
 const STEP_ENTRIES: usize = 8 << 10;
 
+/// Stands for the keys of a hole: the batches without records that a repair leaves for lost ones.
+/// This is part of the file format.
+pub(crate) const HOLE_HASH: u128 = 0;
+
 /// The values of a key that filters use.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct FilterKey {

@@ -4,7 +4,7 @@ use streambus_proto::ids::Offset;
 use streambus_proto::partition::PartitionKey;
 use streambus_proto::records::BatchView;
 
-use super::filter::{BuiltFilter, FilterBuilder, FilterKey, SEGMENT_ENTRIES};
+use super::filter::{BuiltFilter, FilterBuilder, FilterKey, HOLE_HASH, SEGMENT_ENTRIES};
 use super::footer::{BlockChecksum, Footer, IndexEntry, KeyFilter, TablePart};
 use super::notes::{ABORTED_BYTES, Epochs, Notes, ProducerState};
 use crate::clean::for_each_key;
@@ -166,11 +166,13 @@ impl Layout {
         let segment = entries.saturating_sub(1) / SEGMENT_ENTRIES;
         let segment = u32::try_from(segment).expect("an index has fewer than 2^32 entries");
         self.filters.enter(part, segment).await;
-        let note = |key: &[u8]| self.filters.note(FilterKey::new(hash.of(key)));
-        // A repair leaves such batches for lost records, whose keys tiered storage may still have.
         let is_hole = BatchView::whole(batch)
             .is_ok_and(|batch| batch.record_count() == 0 && batch.producer_id().is_none());
-        if is_hole || for_each_key(batch, scratch, note).await.is_err() {
+        if is_hole {
+            self.filters.note(FilterKey::new(HOLE_HASH));
+        }
+        let note = |key: &[u8]| self.filters.note(FilterKey::new(hash.of(key)));
+        if for_each_key(batch, scratch, note).await.is_err() {
             self.filters.spoil();
         }
     }

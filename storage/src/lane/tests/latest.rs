@@ -44,6 +44,7 @@ fn scope(partition: PartitionKey, start: Offset, end: Offset) -> SearchScope {
         partition,
         offsets: start..end,
         trusted_from: start,
+        seeks_holes: false,
         newest_aborted: Vec::new(),
     }
 }
@@ -274,7 +275,10 @@ fn the_key_index_does_not_hide_the_hole_of_a_repair() {
         append(&lane, key(0), &hole.build()).await;
         let end = append_keys(&lane, 100..200).await;
         flushed(&lane, 0).await;
-        let scope = scope(key(0), Offset(0), end);
+        let scope = SearchScope {
+            seeks_holes: true,
+            ..scope(key(0), Offset(0), end)
+        };
         let mut search = lane.begin_key_search(scope, NO_LIMITS, Searcher::new(1));
         let absent = names([9_999]);
         Box::pin(search.search_lane(Some(&absent))).await.unwrap();
