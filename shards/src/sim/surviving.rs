@@ -100,9 +100,10 @@ pub(crate) fn find(world: &WorldState, id: u64) -> Option<SimMemory> {
     })
 }
 
-/// A host runs one process, which calls this before it creates memory. So nothing is locked.
+/// Memory that a process still uses stays, as its lock protects a real file. One core may create
+/// memory while another calls this, and before the owner exists.
 pub(crate) fn remove_orphans(world: &WorldState) {
     let regions = regions_here(world);
     let mut regions = regions.borrow_mut();
-    regions.retain(|_, region| disk::exists(world, &region.owner));
+    regions.retain(|_, region| Rc::strong_count(region) > 1 || disk::exists(world, &region.owner));
 }
