@@ -52,7 +52,7 @@ spec:
             app.kubernetes.io/name: streambus
       containers:
       - name: streambus
-        image: streambus:0.5.0
+        image: streambus:0.6.0
         imagePullPolicy: IfNotPresent
         terminationMessagePolicy: FallbackToLogsOnError
         securityContext:

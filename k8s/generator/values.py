@@ -62,7 +62,7 @@ def probe(name: str, period: int, failures: int, effect: str) -> list[Value]:
 VALUES = [
     Value("replicas", 3, NODES, "The number of nodes.", True),
     Value("image.repository", "streambus", WORD, "The image, with the registry that you pushed it to.", True),
-    Value("image.tag", "0.5.0", WORD, "The image's tag.", True),
+    Value("image.tag", "0.6.0", WORD, "The image's tag.", True),
     Value("image.pullPolicy", "IfNotPresent", one_of("Always", "IfNotPresent", "Never"), "When to pull it.", True),
     Value("imagePullSecrets", [], list_of(OBJECT), "Secrets for the registry, as in a Pod.", True),
     Value("fullnameOverride", "", matching(r"^([a-z]([-a-z0-9]{0,38}[a-z0-9])?)?$"),

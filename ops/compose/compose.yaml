@@ -22,7 +22,7 @@ x-settings: &settings
   STREAMBUS_TRACING__RATIO: "0.01"
 
 x-node: &node
-  image: ${STREAMBUS_IMAGE:-streambus:0.5.0}
+  image: ${STREAMBUS_IMAGE:-streambus:0.6.0}
   command: [start]
   mem_limit: 1g
   # Longer than shutdown.drain_timeout_ms.

@@ -7,7 +7,7 @@ image:
   # The image, with the registry that you pushed it to.
   repository: "streambus"
   # The image's tag.
-  tag: "0.5.0"
+  tag: "0.6.0"
   # When to pull it.
   pullPolicy: "IfNotPresent"
 

@@ -63,7 +63,7 @@ spec:
                     type: string
                     minLength: 1
                     description: The image's tag.
-                    default: 0.5.0
+                    default: 0.6.0
                   pullPolicy:
                     type: string
                     enum:

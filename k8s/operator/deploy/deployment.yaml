@@ -33,7 +33,7 @@ spec:
       containers:
         # It has no probes: it takes no requests, and a leader that cannot renew its lease exits.
         - name: operator
-          image: streambus-operator:0.5.0
+          image: streambus-operator:0.6.0
           args: [--identity=$(POD_NAME)]
           env:
             - name: POD_NAME
