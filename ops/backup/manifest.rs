@@ -1,7 +1,7 @@
 //! The manifest of one backup: everything except the records, and the chunks that hold those.
 //!
 //! It has three lines: a header with the version and two checksums, the [`Summary`], and the
-//! [`Contents`]. `ops/manual/backup.md` describes the format. Unknown fields are refused, so that
+//! [`Contents`]. `ops/manual/backup-format.md` describes it. Unknown fields are refused, so that
 //! an older release never restores only a part: a new field needs a new version.
 
 use std::collections::{BTreeMap, BTreeSet};
