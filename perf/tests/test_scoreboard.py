@@ -10,7 +10,7 @@ from pathlib import Path
 from xml.etree import ElementTree
 
 ROOT = Path(__file__).resolve().parents[2]
-PAGES = ("README.md", "perf/README.md", "perf/headlines.svg")
+PAGES = ("README.md", "perf/README.md", "perf/headlines.svg", "perf/peers/README.md")
 ROWS = 27
 # It logs its arguments, and prints the report of its scenario, or else the usual one. An empty report is a failure.
 RUNNER = """#!/bin/sh
@@ -49,13 +49,18 @@ class Scoreboard(unittest.TestCase):
     def setUp(self):
         self.home = Path(tempfile.mkdtemp())
         self.addCleanup(shutil.rmtree, self.home)
-        (self.home / "perf").mkdir()
+        (self.home / "perf/peers").mkdir(parents=True)
         for name in (*PAGES, "perf/scoreboard"):
             shutil.copy(ROOT / name, self.home / name)
         self.runner = self.home / "runner"
         self.runner.write_text(RUNNER)
         self.runner.chmod(0o755)
         self.answer("usual", report())
+        (self.home / "perf/peers/measure").write_text(PEERS)
+        (self.home / "perf/peers/measure").chmod(0o755)
+        self.answer("nats", peer_report("NATS 2", [200, 400, 200, 200, 200, 200]))
+        self.answer("valkey", peer_report("Valkey 9", [150, 150, 150, 150, 150, 90]))
+        self.answer("aeron", peer_report("Aeron 1", [20] * 6))
 
     def answer(self, scenario, text):
         (self.home / f"{scenario}.json").write_text(text)
@@ -96,11 +101,14 @@ class Scoreboard(unittest.TestCase):
     def test_the_pages_have_wins_losses_and_no_verdict_on_a_cold_peer(self):
         self.answer("request-latency", report("produce_p50_ms", 200, "worse"))
         self.answer("transactions", report("transactions_per_second", 50, "not_warm"))
+        self.answer("storage-read-hot", report(verdict="not_warm"))
         self.answer("fan-out", report("end_to_end_p99_ms", 1_200, own=2.5))
         self.call("--publish")
-        readme, results, picture = pages = self.pages()
-        self.assertIn("delivery to 64 readers (3.0 times). * **Worse than Kafka:** one request at a time (2.0", readme)
-        self.assertIn("* **No difference is proven:** transactions.", readme)
+        readme, results, picture, _ = pages = self.pages()
+        self.assertIn("| bulk writes, only StreamBus syncs | better: 4.00 times the rate | not measured |", readme)
+        self.assertIn("| one request at p50, only StreamBus syncs | **worse**: 2.00 times the latency |", readme)
+        self.assertIn("**also worse** in: one request at a time, with TLS (2.00 times the latency of Kafka);", readme)
+        self.assertIn("| reads from memory | not judged: a broker was not warm |", readme)
         self.assertIn("| 400 | 50.0 | 8.00 (7.68-8.32) | not judged: a broker was not warm |", results)
         self.assertIn("In fan-out, up to 2.5 % of a run were StreamBus's own stalls", results)
         bars = ElementTree.fromstring(picture).findall("{*}rect")
@@ -110,27 +118,46 @@ class Scoreboard(unittest.TestCase):
         self.assertEqual(self.pages(), pages)
 
     def test_the_peers_have_a_page_of_their_own_that_says_who_polls(self):
-        page = self.home / "perf/peers/README.md"
-        page.parent.mkdir()
-        shutil.copy(ROOT / "perf/peers/README.md", page)
-        page.with_name("measure").write_text(PEERS)
-        page.with_name("measure").chmod(0o755)
-        self.answer("nats", peer_report("NATS 2", [200, 400, 200, 200, 200, 200]))
-        self.answer("valkey", peer_report("Valkey 9", [200, 200, 200, 200, 200, 90]))
-        self.answer("aeron", peer_report("Aeron 1", [20] * 6))
         before = self.pages()
         calls = self.call("--peers", "--publish")[1]
-        self.assertEqual((len(calls), self.pages()), (PEER_ROWS, before))
+        _, *of_kafka, published = self.pages()
+        self.assertEqual((len(calls), of_kafka), (PEER_ROWS, before[1:3]))
         self.assertIn(f"{self.runner} aeron request --synced --poll", calls)
-        published = " ".join(page.read_text(encoding="utf-8").split())
         for words in ("both sync; µs at p50 | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | better |",
                       "neither syncs; MB/s | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | worse |",
-                      "Valkey 9 | our node and client | 100 | 200 | 0.50 (0.50-1.11) | inconclusive |",
+                      "Valkey 9 | our node and client | 100 | 150 | 0.67 (0.67-1.11) | inconclusive |",
                       "our node and client; their server and client | 100 | 20.0 | 5.00 (5.00-5.00) | worse |",
                       "busy with other work in: aeron-synced-request-polled,"):
             self.assertIn(words, published)
         self.answer("aeron", peer_report("Aeron 1", [20] * 2))
         self.assertIn("| inconclusive |", self.call("--peers", "--quick", "--only", "aeron-bulk")[0])
+
+    def test_the_readme_follows_both_tables_in_either_order_and_names_their_versions(self):
+        self.answer("usual", report().replace("0.4.0", "0.3.0"))
+        self.call("--peers", "--publish")
+        self.assertIn("0.4.0 beside the other peers", self.pages()[0])
+        self.call("--publish")
+        readme = self.pages()[0]
+        for words in ("both sync | better: 4.00 times the rate | **worse**: 0.50 times the rate of NATS |",
+                      "neither syncs | better: 4.00 times the rate | **worse**: 5.00 times the latency of Aeron |",
+                      "**also worse** in: bulk writes, neither syncs (0.50 times the rate of NATS).",
+                      "The version is 0.3.0 beside Kafka, and 0.4.0 beside the other peers."):
+            self.assertIn(words, readme)
+        self.call("--peers", "--publish")
+        self.assertEqual(self.pages()[0], readme)
+
+    def test_the_readme_of_the_repository_has_the_published_figures(self):
+        before = self.pages()
+        readme = self.home / "README.md"
+        readme.write_text(readme.read_text(encoding="utf-8").replace("| throughput |", "| stale |"), encoding="utf-8")
+        self.assertNotEqual(self.pages(), before)
+        self.assertEqual((self.call("--readme")[1], self.pages()), ([], before))
+
+    def test_a_page_without_its_marks_changes_no_page(self):
+        (self.home / "perf/peers/README.md").write_text("no table")
+        before = self.pages()
+        self.assertIn("perf/peers/README.md must have the marks", self.call("--publish", code=1)[0])
+        self.assertEqual(self.pages(), before)
 
     def test_an_interrupted_runner_may_clean_up(self):
         for name in ("INT", "TERM"):
@@ -152,6 +179,6 @@ for i in $(seq 600); do sleep 0.1; done
 
     def test_wrong_arguments_measure_nothing(self):
         for words, reason in ((["--only", "red"], "no row red"), (["--quick", "--publish"], "full length"),
-                              (["--dir", "a,b"], "no comma")):
+                              (["--dir", "a,b"], "no comma"), (["--readme", "--publish"], "leave out --readme")):
             said, calls = self.call(*words, code=2)
             self.assertEqual((reason in said, calls), (True, []))
