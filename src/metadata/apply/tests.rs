@@ -1,9 +1,14 @@
 use std::sync::Arc;
 
 use super::*;
-use crate::alteration::{ConfigEdit, ConfigOp};
-use crate::{Identity, NodeId, NodeView, Registration};
+use crate::alteration::{Alteration, ConfigEdit, ConfigOp};
+use crate::{
+    ConfigScope, Identity, Layout, ManualPartition, NodeId, NodeView, PartitionPlace, Registration,
+    Topic,
+};
+use streambus_proto::ids::TopicId;
 use streambus_settings::Field;
+use streambus_settings::layers::ConfigMap;
 use streambus_settings::topics::{TimestampSource, TopicSettings};
 
 const LIMITS: Limits = Limits {
