@@ -14,8 +14,8 @@ use super::delta::{Change, Delta};
 use super::image::Image;
 use super::successors::spread_leaders;
 use super::tables::{
-    UncleanElection, clean_stops, core_moves, damaged_replicas, former_replicas, safe_defaults,
-    tier_folders, wanted_replicas,
+    UncleanElection, clean_stops, core_moves, damaged_replicas, deleted_owners, former_replicas,
+    safe_defaults, tier_folders, wanted_replicas,
 };
 use super::view::NodeFile;
 use super::{availability, cluster, eligible, members, reassignments, versions};
@@ -97,7 +97,12 @@ fn decide(
             layout,
             configs,
         } => create_topic(image, name, *id, layout, configs, file)?,
-        Command::DeleteTopic { id } => vec![delete_topic(image, *id, file)?],
+        Command::DeleteTopic { id } => {
+            let deletion = delete_topic(image, *id, file)?;
+            let view = image.view_by_id(*id);
+            let mark = view.and_then(|view| deleted_owners::unmark(image, (view.base, view.id)));
+            [deletion].into_iter().chain(mark).collect()
+        }
         Command::CreatePartitions {
             topic,
             count,

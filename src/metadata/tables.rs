@@ -15,6 +15,7 @@ pub mod client_quotas;
 pub mod core_moves;
 pub mod damaged_replicas;
 pub mod delegation_tokens;
+pub mod deleted_owners;
 pub mod former_replicas;
 pub mod group_configs;
 pub mod log_polls;
@@ -76,6 +77,7 @@ crate::table::tables! {
     221 => tier_heads::TierHead since 4 as Nodes;
     240 => metric_subscriptions::MetricSubscription since 5 as MetricSubscriptions;
     260 => views::ViewDefinition since 6 as Views;
+    261 => deleted_owners::DeletedOwner since 6 as Views;
     #[cfg(test)]
     65_535 => tests::Note since 6 as Nodes;
 }

@@ -20,6 +20,10 @@ pub const HEADER_VALUES: &str = "view.header.values";
 pub const OWNER: &str = "view.owner";
 /// The setting with the IP address from which that user counts as reading.
 pub const OWNER_ADDRESS: &str = "view.owner.address";
+/// The setting that a view has while its owner counts as deleted.
+pub const OWNER_DELETED: &str = "view.owner.deleted";
+/// Whether this cluster has deleted the owner. A client can only ask for it by name.
+pub const OWNER_DELETED_HERE: &str = "streambus.view.owner.deleted.here";
 /// Whether the owner may read the base now. It is no setting: a client can only ask for it by name.
 pub const OWNER_MAY_READ: &str = "streambus.view.owner.may.read";
 
@@ -77,6 +81,12 @@ pub(crate) const SETTINGS: &[Setting] = &[
         Kind::String,
         Bound::TextBytes(64),
         "The IP address of view.owner, for ACLs that name a host. It is the address of the client that named the owner.",
+    ),
+    row(
+        OWNER_DELETED,
+        Kind::Boolean,
+        Bound::Any,
+        "The deletion of view.owner sets this, and the view then serves nothing. It ends when that user is created again, or the view gets another owner. Set it to false for a user who now logs in without a password.",
     ),
 ];
 

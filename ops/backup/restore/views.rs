@@ -16,7 +16,7 @@ use streambus_mirror::{ViewDefinition, new_view, view_definitions};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::tenant::joined;
-use streambus_settings::views::{OF, is_setting};
+use streambus_settings::views::{OF, OWNER, OWNER_DELETED, is_setting};
 
 use super::plan::Target;
 use super::{Restore, RestoredTopic, TopicState, permissions};
@@ -140,6 +140,9 @@ impl Restore<'_> {
         let name = self.request.new_name.as_ref().unwrap_or(&saved.name);
         let mut definition = saved.settings.clone();
         let settings = self.request.settings.iter();
+        if settings.clone().any(|(name, _)| name == OWNER) {
+            definition.remove(OWNER_DELETED);
+        }
         definition.extend(settings.filter(|(name, _)| is_setting(name)).cloned());
         let base = &definition[OF];
         ViewTarget {

@@ -47,7 +47,7 @@ use streambus_settings::layers::{Candidate, ConfigMap, ConfigSource, Layers};
 use streambus_settings::restore_hold::RESTORE_HOLD;
 use streambus_settings::topics::{DEFAULT_REPLICATION_FACTOR, IN_SYNC_MIN, WANTED_REPLICAS};
 use streambus_settings::value::Kind;
-use streambus_settings::views::OWNER_MAY_READ;
+use streambus_settings::views::{OWNER_DELETED_HERE, OWNER_MAY_READ};
 use streambus_settings::{Setting, table};
 
 use super::admin::{STEPS_OF_A_COMMAND, carry_out, check_settings, duplicates, shown};
@@ -208,14 +208,19 @@ fn topic_entries(
         Refusal::new(code, invalid.map_or_else(missing, |why| why.to_string()))
     })?;
     let topic = found.base();
+    let deleted_owner = found.view().and_then(|view| call.deleted_owner(view));
     let mut entries = match found.view() {
         None => stored_topic_entries(cluster, topic, asked, with),
-        Some(view) => views::entries(cluster, view, topic, asked, with),
+        Some(view) => views::entries(cluster, view, topic, deleted_owner.is_some(), asked, with),
     };
     if with_facts {
         let facts = if found.view().is_some() {
             let may_read = call.owner_may_read(&found).to_string();
-            vec![fact(OWNER_MAY_READ, Kind::Boolean, may_read)]
+            let is_local = deleted_owner.is_some_and(|mark| mark.is_local);
+            vec![
+                fact(OWNER_MAY_READ, Kind::Boolean, may_read),
+                fact(OWNER_DELETED_HERE, Kind::Boolean, is_local.to_string()),
+            ]
         } else {
             topic_facts(cluster, topic, call.conn.principal.tenant().is_some())
         };

@@ -5,6 +5,7 @@ use std::fmt;
 use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::error_code::ErrorCode;
 
+use super::deleted_owners;
 use crate::{Change, Decide, Image, NodeFile, Record, Refusal};
 
 /// The maximum number of users. Each core holds all of them.
@@ -55,7 +56,8 @@ impl Record for DecoyKey {
     type Key = ();
 }
 
-/// Changes the credentials of one user. A user without credentials is removed, with its tokens.
+/// Changes the credentials of one user. A user without credentials is removed, with its tokens,
+/// and its views stop.
 #[derive(Clone, Debug, PartialEq, Eq, Archive, Serialize, Deserialize)]
 pub struct AlterUser {
     /// The user's name.
@@ -74,14 +76,16 @@ impl Decide for AlterUser {
     fn decide(&self, image: &Image, _: &NodeFile) -> Result<Vec<Change>, Refusal> {
         let users = image.table::<User>();
         let before = users.get(&self.name).map(|user| user.credentials.clone());
-        if before.is_none() && !self.set.is_empty() && users.len() >= USERS_MAX {
+        let is_new = before.is_none() && !self.set.is_empty();
+        if is_new && users.len() >= USERS_MAX {
             let message =
                 format!("the cluster has {USERS_MAX} users, which is its limit; delete some");
             return Err(Refusal::new(ErrorCode::PolicyViolation, message));
         }
-        if before.is_none() && !self.set.is_empty() {
+        if is_new {
             super::tenants::check_new_user(image, &self.name)?;
         }
+        let has_existed = before.is_some();
         let mut credentials = before.unwrap_or_default();
         let has = |mechanism: &i8| credentials.iter().any(|one| one.mechanism == *mechanism);
         if !self.deleted.iter().all(has) {
@@ -97,11 +101,18 @@ impl Decide for AlterUser {
         if credentials.is_empty() {
             let user = Change::remove::<User>(self.name.clone());
             let tokens = super::delegation_tokens::revoke_of_user(image, &self.name);
-            return Ok(tokens.chain([user]).collect());
+            let mut changes: Vec<Change> = tokens.chain([user]).collect();
+            if has_existed {
+                changes.extend(deleted_owners::mark_views_of(image, &self.name));
+            }
+            return Ok(changes);
         }
         let mut changes = vec![Change::put(self.name.clone(), User { credentials })];
         if image.table::<DecoyKey>().is_empty() {
             changes.push(Change::put((), self.decoy_key.clone()));
+        }
+        if is_new {
+            changes.extend(deleted_owners::unmark_views_of(image, &self.name));
         }
         Ok(changes)
     }

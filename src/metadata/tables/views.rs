@@ -20,6 +20,7 @@ use streambus_settings::views::{
 };
 use streambus_settings::{table, topics};
 
+use super::deleted_owners::{self, DeletedOwner};
 use crate::alteration::{self, Rules};
 use crate::apply::{check_new_id, check_new_name, existing_topic};
 use crate::derived::AsPlain;
@@ -137,6 +138,8 @@ pub struct CreateView {
     pub owner: ViewOwner,
     /// The settings of the filter.
     pub configs: Vec<(String, Option<String>)>,
+    /// Whether the view is a copy of one whose owner was deleted.
+    pub is_owner_deleted: bool,
 }
 
 impl Decide for CreateView {
@@ -172,7 +175,12 @@ impl Decide for CreateView {
             tenant_limits::check_growth(image, id, 1, 0)?;
         }
         check_room(image, tenant, 1, definition.bytes())?;
-        Ok(vec![Change::put((base.id, self.id), definition)])
+        let key = (base.id, self.id);
+        let mut changes = vec![Change::put(key, definition)];
+        if self.is_owner_deleted {
+            changes.push(Change::put(key, DeletedOwner { is_local: false }));
+        }
+        Ok(changes)
     }
 }
 
@@ -209,6 +217,9 @@ pub struct AlterView {
     pub alteration: Alteration,
     /// The new owner, if it changes.
     pub owner: Option<ViewOwner>,
+    /// Whether the owner counts as deleted from now on. Without a value, another user does not, and
+    /// the same user counts as before.
+    pub is_owner_deleted: Option<bool>,
 }
 
 impl Decide for AlterView {
@@ -243,7 +254,14 @@ impl Decide for AlterView {
         check_filter(&after)?;
         let added_bytes = after.bytes().saturating_sub(before.bytes());
         check_room(image, tenant_of(&after.name), 0, added_bytes)?;
-        Ok(vec![Change::put(key, after)])
+        let is_same_user = after.owner.user == before.owner.user;
+        let mark = match self.is_owner_deleted {
+            None if is_same_user => None,
+            Some(true) if is_same_user && image.deleted_owner(view).is_some() => None,
+            Some(true) => Some(Change::put(key, DeletedOwner { is_local: false })),
+            None | Some(false) => deleted_owners::unmark(image, key),
+        };
+        Ok([Change::put(key, after)].into_iter().chain(mark).collect())
     }
 }
 

@@ -16,7 +16,7 @@ use streambus_client::router::Topic;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::mirror::MirrorState;
 use streambus_proto::tenant::split;
-use streambus_settings::views::{OF, OWNER, OWNER_ADDRESS};
+use streambus_settings::views::{OF, OWNER, OWNER_ADDRESS, OWNER_DELETED};
 
 use crate::error::Result;
 use crate::requests::qualified_name;
@@ -46,7 +46,8 @@ pub fn view_definitions(
 fn definition_in(set: &ConfigSet) -> Option<ViewDefinition> {
     let own = set.own().map(|entry| entry.name.as_str());
     let mut definition = ViewDefinition::new();
-    for name in own.chain([OF, OWNER, OWNER_ADDRESS]) {
+    let mark = set.value(OWNER_DELETED).map(|_| OWNER_DELETED);
+    for name in own.chain([OF, OWNER, OWNER_ADDRESS]).chain(mark) {
         definition.insert(name.to_owned(), set.value(name)?.to_owned());
     }
     Some(definition)

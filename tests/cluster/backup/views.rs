@@ -1,6 +1,7 @@
 //! A backup has the definitions of views and the offsets in them, and their records only once.
 
 use streambus_client::member::GroupMetadata;
+use streambus_client::security::Hash;
 
 use super::*;
 
@@ -72,6 +73,27 @@ fn a_new_cluster_gets_views_with_their_owners_and_offsets() {
     assert!(again.contains("view mine differs"), "{again}");
     assert_eq!(names(&mut new), ["mine", "ticks"]);
     assert_eq!(new.read("mine"), "2:c");
+}
+
+#[test]
+fn a_view_of_a_deleted_owner_stays_stopped_until_it_gets_another() {
+    let site = Site::new(PROGRAM);
+    let mut old = with_view(&site, "");
+    let hashes = [Hash::Sha256];
+    old.client
+        .set_password("ann", "a long password", &hashes, 4_096)
+        .unwrap();
+    old.good("topic alter mine --set view.owner=ann");
+    old.client.delete_credentials("ann", &hashes).unwrap();
+    old.back_up();
+
+    let mut new = Node::start(&site, 1);
+    let restored = new.good("backup restore --from b").errors;
+    assert!(restored.contains("read their bases: mine;"), "{restored}");
+    let refused = new.refused("topic consume mine");
+    assert!(refused.contains("User:ann was deleted"), "{refused}");
+    new.good("backup restore --from b --topic mine --as other --set view.owner=bob");
+    assert_eq!(new.read("other"), "0:a 2:c 3:a");
 }
 
 #[test]

@@ -62,6 +62,34 @@ fn a_view_follows_with_its_keys_its_owner_its_acls_and_its_offsets() {
     assert_eq!(mirror.good("topic consume mine").out, "2\n3\n6\n");
 }
 
+fn create_ann(side: &Side) {
+    let ran = side.run("user create ann", "a long password\n");
+    assert_eq!(ran.code, Some(0), "{ran:?}");
+}
+
+#[test]
+fn a_copy_stops_when_either_cluster_deletes_its_owner() {
+    const DELETED: &str = "its owner User:ann was deleted";
+    let source = with_ticks("");
+    let mirror = Side::new();
+    create_ann(&source);
+    source.good("topic create mine -s view.of=ticks -s view.keys=A -s view.owner=ann");
+    mirror.link("dr", &source, "");
+    mirror.await_records("mine", &source);
+    let is_stopped = || setting(&mirror, "mine", "view.owner.deleted").is_some();
+    source.good("user delete ann --yes");
+    eventually("the copy stops", is_stopped);
+    mirror.refuses("topic consume mine", DELETED);
+    create_ann(&source);
+    eventually("the copy serves again", || !is_stopped());
+
+    create_ann(&mirror);
+    mirror.good("user delete ann --yes");
+    source.good("topic alter mine --add view.keys=B");
+    await_keys(&mirror, "mine", Some("A,B"));
+    mirror.refuses("topic consume mine", DELETED);
+}
+
 #[test]
 fn a_link_changes_no_view_of_this_cluster_and_opens_no_base() {
     let source = with_ticks("");

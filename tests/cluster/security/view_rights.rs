@@ -236,6 +236,41 @@ fn a_view_serves_nothing_while_its_owner_may_not_read_the_base() {
 }
 
 #[test]
+fn a_view_serves_nothing_while_its_owner_is_deleted() {
+    let site = Site::with_certificates(PROGRAM);
+    let broker = site.start(0, SECURED);
+    let mut admin = site.admin(&broker, &["bob"]);
+    create_ticks(&mut admin);
+    let rules = [
+        "allow ann read topic ticks",
+        "allow bob read topic ticks",
+        "allow bob all topic mine",
+    ];
+    admin.create_acls(&rules.map(acl)).unwrap();
+    // Its owner has no password yet, like one who logs in by certificate.
+    create(&mut admin, "mine view.of=ticks view.keys=A view.owner=ann").unwrap();
+    let mut reader = wire_of(&broker, "bob");
+    assert_eq!(fetch(&mut reader, "mine"), Ok(()));
+    let hashes = [Hash::Sha256];
+    let denied = Err(TopicAuthorizationFailed);
+    for _ in 0..2 {
+        admin.set_password("ann", PASSWORD, &hashes, 4_096).unwrap();
+        assert_eq!(fetch(&mut reader, "mine"), Ok(()));
+        admin.delete_credentials("ann", &hashes).unwrap();
+        assert_eq!(fetch(&mut reader, "mine"), denied);
+    }
+    let mut bob = site.client(&broker, "bob");
+    alter(&mut bob, "mine view.keys+=B view.owner=ann").unwrap();
+    let revival = "mine view.owner.deleted=false";
+    assert_eq!(alter(&mut bob, revival), Err(ClusterAuthorizationFailed));
+    let misspelled = alter(&mut admin, "mine view.owner.deleted=ture");
+    assert_eq!(misspelled, Err(InvalidConfig));
+    assert_eq!(fetch(&mut reader, "mine"), denied);
+    alter(&mut admin, revival).unwrap();
+    assert_eq!(fetch(&mut reader, "mine"), Ok(()));
+}
+
+#[test]
 fn a_view_stays_within_its_tenant_and_counts_as_a_topic() {
     let site = Site::with_certificates(PROGRAM);
     let broker = site.start(0, SECURED);

@@ -116,7 +116,7 @@ pub(super) fn for_warning(warning: &Warning) -> String {
         }
         Warning::TopicKept(_) => "; --topic and --as restore it under another name",
         Warning::ViewsLeftOut(_) => "; name each with --topic",
-        Warning::ViewsClosed(_) => "; allow that, or set view.owner with `streambus topic alter`",
+        Warning::ViewsClosed(_) => "; `streambus topic describe` names the cause and the remedy",
         Warning::ReusedSchemaIds => {
             "; run `streambus cluster upgrade finalize` before the next change of schemas"
         }

@@ -84,9 +84,8 @@ impl Preview {
     pub fn of_user_deletion(client: &mut Client, name: &str) -> Preview {
         let mut preview =
             Preview::of_loss(format!("user {name} will be deleted with the password"));
-        preview
-            .notes
-            .push("the user's connections close, and the user's ACLs stay".to_owned());
+        let note = "the user's connections close, its views stop serving, and its ACLs stay";
+        preview.notes.push(note.to_owned());
         let (tenant, own_name) = split(name).unzip();
         let owner = format!("User:{}", own_name.unwrap_or(name));
         let mut queries = preview.queries(client, tenant.is_some());

@@ -7,7 +7,8 @@ use streambus_metadata::{Alteration, Command, ConfigOp, Layout, Refusal, topic_n
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::tenant::{joined, split};
-use streambus_settings::views::{OF, OWNER, OWNER_ADDRESS, is_setting};
+use streambus_settings::topics;
+use streambus_settings::views::{OF, OWNER, OWNER_ADDRESS, OWNER_DELETED, is_setting};
 
 use super::Call;
 use super::views::Resolved;
@@ -117,6 +118,7 @@ impl<H: Host> Call<H> {
             replication_factor,
             owner,
             configs,
+            is_owner_deleted: given.is_owner_deleted == Some(true),
         })
     }
 
@@ -129,7 +131,7 @@ impl<H: Host> Call<H> {
         self.authorize_here_or_on_cluster(Create, Topic(self.resolved_name(view)))
             .map_err(|code| self.denial(code))?;
         self.authorize_base(self.name_of(base))?;
-        let deletes_base = matches!(alteration, Alteration::Edit(_)) && alteration.removes(OF);
+        let deletes_base = deletes(&alteration, OF);
         let given = GivenValues::take(&mut alteration)?;
         let is_other = |named: &String| named != base.own_name();
         if deletes_base || given.base.as_ref().is_some_and(is_other) {
@@ -138,10 +140,18 @@ impl<H: Host> Call<H> {
             )));
         }
         let present = view.view().map(|view| &view.owner);
+        let owner = self.named_owner(&given, present, base.tenant())?;
+        // To let a deleted user's ACLs count again is like naming that user.
+        if given.is_owner_deleted == Some(false)
+            && let Some(revived) = owner.as_ref().or(present)
+        {
+            self.authorize_naming(revived, base.tenant())?;
+        }
         Ok(AlterView {
             id: view.id(),
             alteration,
-            owner: self.named_owner(&given, present, base.tenant())?,
+            owner,
+            is_owner_deleted: given.is_owner_deleted,
         })
     }
 
@@ -164,8 +174,7 @@ impl<H: Host> Call<H> {
             .then(|| ViewOwner::new(principal.name(), self.conn.peer.ip()))
     }
 
-    /// The new owner that the settings name. To name another than itself, a client needs the right
-    /// with which it could also give itself that user's ACLs.
+    /// The new owner that the settings name.
     fn named_owner(
         &self,
         given: &GivenValues,
@@ -188,15 +197,22 @@ impl<H: Host> Call<H> {
         if is_unchanged {
             return Ok(None);
         }
-        if self.caller_as_owner(tenant).as_ref() != Some(&owner) {
-            self.authorize(Alter, Cluster).map_err(|code| {
-                let message = format!(
-                    "only a user who may alter the cluster names another {OWNER} or {OWNER_ADDRESS}"
-                );
-                Refusal::new(code, message)
-            })?;
-        }
+        self.authorize_naming(&owner, tenant)?;
         Ok(Some(owner))
+    }
+
+    /// To name another owner than itself, a client needs the right with which it could also give
+    /// itself that user's ACLs.
+    fn authorize_naming(&self, owner: &ViewOwner, tenant: Option<&str>) -> Result<(), Refusal> {
+        if self.caller_as_owner(tenant).as_ref() == Some(owner) {
+            return Ok(());
+        }
+        self.authorize(Alter, Cluster).map_err(|code| {
+            let message = format!(
+                "only a user who may alter the cluster names another {OWNER} or {OWNER_ADDRESS}, or resets {OWNER_DELETED}"
+            );
+            Refusal::new(code, message)
+        })
     }
 }
 
@@ -205,17 +221,32 @@ struct GivenValues {
     base: Option<String>,
     owner: Option<String>,
     owner_address: Option<String>,
+    is_owner_deleted: Option<bool>,
 }
 
 impl GivenValues {
     /// Takes them out of an alteration. Deleting the owner changes nothing: a view always has one.
     fn take(alteration: &mut Alteration) -> Result<GivenValues, Refusal> {
+        let resets_mark = deletes(alteration, OWNER_DELETED);
+        let is_owner_deleted = match take_value(alteration, OWNER_DELETED)? {
+            Some(value) => {
+                topics::check(OWNER_DELETED, &value)?;
+                Some(value.eq_ignore_ascii_case("true"))
+            }
+            None => resets_mark.then_some(false),
+        };
         Ok(GivenValues {
             base: take_value(alteration, OF)?,
             owner: take_value(alteration, OWNER)?,
             owner_address: take_value(alteration, OWNER_ADDRESS)?,
+            is_owner_deleted,
         })
     }
+}
+
+/// Whether the client asks to delete a setting. A replacement that leaves it out does not.
+fn deletes(alteration: &Alteration, name: &str) -> bool {
+    matches!(alteration, Alteration::Edit(_)) && alteration.removes(name)
 }
 
 fn take_value(alteration: &mut Alteration, name: &str) -> Result<Option<String>, Refusal> {

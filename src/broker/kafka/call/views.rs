@@ -7,6 +7,7 @@
 use std::rc::Rc;
 use std::sync::Arc;
 
+use streambus_metadata::tables::DeletedOwner;
 use streambus_metadata::{Topic, TopicOrView, TopicView};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
@@ -105,10 +106,18 @@ impl<H: Host> Call<H> {
         self.known_name(resolved.borrowed())
     }
 
-    /// Whether the owner of a resolved view may read its base now. `true` for a topic.
+    /// Whether the owner of a resolved view may read its base now. A deleted owner may not. `true`
+    /// for a topic.
     pub fn owner_may_read(&self, resolved: &Resolved) -> bool {
-        let view = resolved.view();
-        view.is_none_or(|view| self.broker.owner_may_read(&view.owner, &resolved.base))
+        resolved.view().is_none_or(|view| {
+            self.deleted_owner(view).is_none()
+                && self.broker.owner_may_read(&view.owner, &resolved.base)
+        })
+    }
+
+    /// The mark of a view whose owner was deleted.
+    pub fn deleted_owner(&self, view: &TopicView) -> Option<DeletedOwner> {
+        self.broker.image(|image| image.deleted_owner(view))
     }
 
     /// Whether a view that the connection may see has this name.

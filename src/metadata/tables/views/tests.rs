@@ -4,6 +4,7 @@ use streambus_proto::error_code::ErrorCode::{
 };
 
 use super::*;
+use crate::commands::AlterUser;
 use crate::derived::Golden;
 use crate::test_cluster::{ID, TestCluster, auto, given, map};
 use crate::{Command, Edit, FIFTH_VERSION, SIXTH_VERSION, snapshot};
@@ -28,10 +29,10 @@ impl Golden for Edit<ViewDefinition> {
 }
 
 impl Golden for CreateView {
-    const BYTES: &'static [u8] = b"\xa0\x00a\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
+    const BYTES: &'static [u8] = b"\xa0\x00b\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
         \xee\xff\xff\xff\x01\x89\x00\x00\x00\xee\xff\xff\xffmine\xff\xff\xff\xff0123456789abcdef\
         ticks\xff\xff\xff\x03\x00\x00\x00\x02\x00alice\xff\xff\xff10.0.0.1\xb9\xff\xff\xff\x01\
-        \x00\x00\x00";
+        \x00\x00\x00\x00";
 
     fn sample() -> Self {
         CreateView {
@@ -42,14 +43,15 @@ impl Golden for CreateView {
             replication_factor: 2,
             owner: ViewOwner::new("alice", [10, 0, 0, 1].into()),
             configs: given(&[(KEYS, "ACME,INIT")]),
+            is_owner_deleted: false,
         }
     }
 }
 
 impl Golden for AlterView {
-    const BYTES: &'static [u8] = b"\xa1\x00E\x00\x00\x00view.keys\x89\x00\x00\x00\xf7\xff\xff\
+    const BYTES: &'static [u8] = b"\xa1\x00G\x00\x00\x00view.keys\x89\x00\x00\x00\xf7\xff\xff\
         \xff\x02\x01ACME\xff\xff\xff\xff0123456789abcdef\x01\xdd\xff\xff\xff\x01\x00\x00\x00\x01\
-        alice\xff\xff\xff10.0.0.1";
+        alice\xff\xff\xff10.0.0.1\x01\x01";
 
     fn sample() -> Self {
         let creation = CreateView::sample();
@@ -57,6 +59,7 @@ impl Golden for AlterView {
             id: creation.id,
             alteration: edit(KEYS, ConfigOp::Append, "ACME"),
             owner: Some(creation.owner),
+            is_owner_deleted: Some(true),
         }
     }
 }
@@ -107,6 +110,7 @@ fn alter(cluster: &mut TestCluster, alteration: Alteration) -> Result<(), ErrorC
         id: cluster.0.view("v").unwrap().id,
         alteration,
         owner: None,
+        is_owner_deleted: None,
     };
     let decided = cluster.decide(&change.into());
     decided.map_err(|refusal| refusal.code)
@@ -295,6 +299,7 @@ fn snapshots_and_differences_carry_views() {
         id: cluster.0.view("v").unwrap().id,
         alteration: edit(KEYS, ConfigOp::Subtract, "A"),
         owner: Some(ViewOwner::new("bob", [10, 0, 0, 2].into())),
+        is_owner_deleted: None,
     };
     let id = TopicId([2; 16]);
     for command in [
@@ -392,4 +397,78 @@ fn an_owner_is_a_user_and_an_address() {
         let refusal = ViewOwner::parse(user, address).unwrap_err();
         assert_eq!(refusal.code, InvalidConfig, "{user} {address}");
     }
+}
+
+/// Gives a user a password, or deletes it.
+fn set_user(cluster: &mut TestCluster, name: &str, exists: bool) {
+    let mut change = AlterUser::sample();
+    change.name = name.to_owned();
+    change.deleted.clear();
+    if !exists {
+        change.deleted = change.set.drain(..).map(|one| one.mechanism).collect();
+    }
+    cluster.decide(&change.into()).unwrap();
+}
+
+/// The `is_local` of each view that has a deleted owner.
+fn marks(cluster: &TestCluster) -> Vec<bool> {
+    let marks = cluster.0.table::<DeletedOwner>().values();
+    marks.map(|mark| mark.is_local).collect()
+}
+
+#[test]
+fn the_deletion_of_a_user_marks_its_views_until_it_is_created_again() {
+    // The view is older than its owner's password.
+    let mut cluster = cluster();
+    let mut of_tenant = Edit::<ViewDefinition>::sample().record.unwrap();
+    of_tenant.name = "shop/v".to_owned();
+    cluster.absorb(Change::put((ID, TopicId([9; 16])), of_tenant));
+    for (name, exists, count) in [
+        ("alice", true, 0),
+        ("bob", true, 0),
+        ("bob", false, 0),
+        ("alice", false, 1),
+        ("bob", true, 1),
+        ("alice", true, 0),
+        ("alice", false, 1),
+    ] {
+        set_user(&mut cluster, name, exists);
+        assert_eq!(marks(&cluster), vec![true; count], "{name} {exists}");
+    }
+    let id = cluster.0.view("v").unwrap().id;
+    cluster.decide(&Command::DeleteTopic { id }).unwrap();
+    assert!(marks(&cluster).is_empty());
+    assert_eq!(
+        deleted_owners::mark_views_of(&cluster.0, "shop/alice").len(),
+        1
+    );
+}
+
+#[test]
+fn only_another_user_or_the_setting_ends_the_mark_of_a_deleted_owner() {
+    let mut cluster = cluster();
+    set_user(&mut cluster, "alice", true);
+    set_user(&mut cluster, "alice", false);
+    for (user, is_owner_deleted, is_local) in [
+        (None, None, Some(true)),
+        (Some("alice"), None, Some(true)),
+        (None, Some(true), Some(true)),
+        (Some("bob"), Some(true), Some(false)),
+        (Some("eve"), None, None),
+        (None, Some(true), Some(false)),
+        (None, Some(false), None),
+        (None, Some(true), Some(false)),
+    ] {
+        let change = AlterView {
+            id: cluster.0.view("v").unwrap().id,
+            owner: user.map(|user| ViewOwner::new(user, [10, 0, 0, 2].into())),
+            is_owner_deleted,
+            ..AlterView::sample()
+        };
+        cluster.decide(&change.into()).unwrap();
+        let at = format!("{user:?} {is_owner_deleted:?}");
+        assert_eq!(marks(&cluster).pop(), is_local, "{at}");
+    }
+    cluster.decide(&Command::DeleteTopic { id: ID }).unwrap();
+    assert!(marks(&cluster).is_empty());
 }

@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_client::blocking::{
+    Client, ConfigChange, ConfigOperation, ConfigOwner, ConfigResource,
+};
 use streambus_client::error::ClientError;
 use streambus_client::mirror::{MirrorQuery, MirroredTopic};
 use streambus_client::router::Topic;
@@ -17,6 +19,7 @@ use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::inserted::Inserted;
 use streambus_proto::tenant::Quota;
+use streambus_settings::views::{OWNER, OWNER_DELETED, OWNER_DELETED_HERE};
 
 use super::quotas::with_quotas_lifted;
 use super::{LinkFollower, RoundSnapshot};
@@ -125,7 +128,16 @@ impl ViewComparison<'_> {
         let Some(present) = self.local.definitions.get(name) else {
             return Ok(Some(format!("view {name} cannot be described here")));
         };
-        if present == wanted {
+        let mut wanted = wanted.clone();
+        // A user that this cluster has deleted stays deleted, although the source still has it.
+        if let Some(mark) = present.get(OWNER_DELETED)
+            && !wanted.contains_key(OWNER_DELETED)
+            && present.get(OWNER) == wanted.get(OWNER)
+            && is_owner_deleted_here(local, name)?
+        {
+            wanted.insert(OWNER_DELETED.to_owned(), mark.clone());
+        }
+        if *present == wanted {
             return Ok(None);
         }
         let names: BTreeSet<&String> = present.keys().chain(wanted.keys()).inserted();
@@ -352,6 +364,14 @@ fn originals_here(source: &mut Client, base: &MirroredTopic) -> Result<Option<BT
     }
     let copies = CopiedView::read_all(source, &successor.source.link)?.into_values();
     Ok(Some(copies.filter_map(|it| it.source_id).inserted()))
+}
+
+/// Whether this cluster has deleted the owner of a view. A view that is gone counts as such.
+fn is_owner_deleted_here(local: &mut Client, name: &str) -> Result<bool> {
+    let found = local.gather_configs(ConfigOwner::Topic, &[name], Some(&[OWNER_DELETED_HERE]))?;
+    let (facts, _) = found.partial();
+    let fact = facts.get(name).and_then(|it| it.value(OWNER_DELETED_HERE));
+    Ok(fact != Some("false"))
 }
 
 /// A note about why this cluster must not or would not create a view.

@@ -29,6 +29,7 @@ fn host() -> Rc<TestHost> {
             replication_factor: -1,
             owner: ViewOwner::new(owner, [10, 0, 0, 1].into()),
             configs: vec![(KEYS.to_owned(), Some("A".to_owned()))],
+            is_owner_deleted: false,
         };
         answered(async { Ok(host.submit(creation.into()).await) }).unwrap();
     }
