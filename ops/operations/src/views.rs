@@ -5,12 +5,12 @@
 
 use std::collections::BTreeSet;
 
-use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource};
+use streambus_client::blocking::{Client, ConfigChange, ConfigOperation, ConfigResource, finish};
 use streambus_client::router::Topic;
-use streambus_proto::error_code::ErrorCode;
 use streambus_rules::views::{HEADER_VALUES, KEY_PREFIXES, KEYS, TEXT_BYTES_MAX, entries, escape};
+use streambus_streams::closed_view_note;
 
-use crate::{ErrorKind, Result, partitions, topics};
+use crate::{ErrorKind, Result, topics};
 
 /// Refuses a view for an operation on logs or replicas.
 pub fn refuse(topic: &Topic) -> Result<()> {
@@ -112,20 +112,7 @@ pub fn of(client: &mut Client, bases: &[&str]) -> Result<Vec<Topic>> {
 
 /// Says so if a view serves nothing. The client must just have asked for the topic.
 pub fn closed_note(client: &mut Client, topic: &Topic) -> Option<String> {
-    let base = topic.view_of.as_ref()?;
-    let mut first = partitions::all(topic);
-    first.truncate(1);
-    // Whoever sees a topic may ask for its offsets, so only the owner can lack a right.
-    let (_, gaps) = client
-        .impatiently(|client| partitions::ends(client, &first))
-        .partial();
-    let is_denied = gaps.first()?.cause.code() == Some(ErrorCode::TopicAuthorizationFailed);
-    is_denied.then(|| {
-        format!(
-            "view {} serves nothing, because its owner may not read its base {base}; allow that, or change view.owner",
-            topic.name
-        )
-    })
+    client.impatiently(|client| finish(Box::pin(closed_view_note(client.as_async(), topic))))
 }
 
 /// The changes that add items to a list and remove others, each separated by commas. The broker

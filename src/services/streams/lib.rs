@@ -37,6 +37,7 @@ mod catalogue;
 mod changelog;
 mod changes;
 mod child;
+mod closed_views;
 mod connector;
 mod contexts;
 mod create;
@@ -77,6 +78,7 @@ mod worker;
 pub use child::{
     Delivery, PartHead, RowStream, SQL_PROCESS_ARGUMENT, SelectedRows, SqlProcess, run_sql_process,
 };
+pub use closed_views::closed_view_note;
 pub use error::{QueryError, RefusalKind};
 pub use external::ExternalWorker;
 pub use schemas::RegistryGet;

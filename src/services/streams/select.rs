@@ -21,6 +21,7 @@ use streambus_sql::{CellRows, Destination, Halt, Local, Output, Plan, Sighting, 
 use streambus_telemetry::now_ms;
 use utoipa::ToSchema;
 
+use crate::closed_views::{closed_view_note, explain_denial};
 use crate::connector::{existing_topic, offsets_of, partition_count, partitions_of};
 use crate::contexts::ContextWatch;
 use crate::error::{RefusalKind, Result};
@@ -437,7 +438,10 @@ impl Select {
         slice: Duration,
     ) -> Result<()> {
         if self.needs_input() && !Box::pin(self.follow_writers(asker)).await? {
-            self.fetch(consumer).await?;
+            if let Err(error) = self.fetch(consumer).await {
+                let topics = self.plan.topics();
+                return Err(Box::pin(explain_denial(asker, &topics, error)).await);
+            }
             self.engine.forget_missing_schemas();
             if !self.inbox.is_empty() && self.contexts.has_changed(asker).await {
                 self.engine.forget_schemas();
@@ -634,7 +638,11 @@ async fn readable_sources(client: &mut AsyncClient, plan: &Plan) -> Result<Vec<T
     let mut topics = Vec::new();
     for name in plan.topics() {
         check_read(client, name).await?;
-        topics.push(existing_topic(client, name).await?);
+        let topic = existing_topic(client, name).await?;
+        if let Some(note) = Box::pin(closed_view_note(client, &topic)).await {
+            return Err(RefusalKind::Forbidden.because(note));
+        }
+        topics.push(topic);
     }
     Ok(topics)
 }

@@ -15,6 +15,7 @@ use streambus_proto::tenant::ALL_TENANTS_CLIENT;
 
 use super::*;
 use crate::api::Http;
+use crate::cli::RunningCommand;
 
 /// The code with which the broker has refused a call.
 type Decided = Result<(), ErrorCode>;
@@ -268,6 +269,36 @@ fn a_view_serves_nothing_while_its_owner_is_deleted() {
     assert_eq!(fetch(&mut reader, "mine"), denied);
     alter(&mut admin, revival).unwrap();
     assert_eq!(fetch(&mut reader, "mine"), Ok(()));
+}
+
+#[test]
+fn a_running_command_names_the_owner_of_a_view_that_stops() {
+    let site = Site::new(PROGRAM);
+    let secured = "security.authorize=true security.super_users=ANONYMOUS";
+    let broker = site.start(0, secured);
+    let mut client = crate::cli::client(broker.core);
+    create_ticks(&mut client);
+    create(&mut client, "mine view.of=ticks view.keys=A").unwrap();
+    let commands: [&[&str]; 3] = [
+        &["topic", "consume", "mine", "--follow"],
+        &["topic", "consume", "mine", "--follow", "--group", "g"],
+        &[
+            "sql",
+            "--follow",
+            "--format=json",
+            "SELECT _offset FROM mine",
+        ],
+    ];
+    let mut running = commands.map(|words| RunningCommand::start(broker.core, words));
+    for command in &mut running {
+        assert_ne!(command.next_line(), "");
+    }
+    alter(&mut client, "mine view.owner=nobody").unwrap();
+    for command in running {
+        let ran = command.end_by_itself();
+        let cause = "its owner may not read its base ticks; allow that to User:nobody";
+        assert!(ran.code == Some(1) && ran.errors.contains(cause), "{ran:?}");
+    }
 }
 
 #[test]

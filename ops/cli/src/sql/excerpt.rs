@@ -33,7 +33,7 @@ pub(super) fn excerpt(
     }
     let mut all = Vec::new();
     for name in &cut {
-        all.extend(partitions::all(&topics::find(client, name)?));
+        all.extend(partitions::all(&topics::find_readable(client, name)?));
     }
     let starts = offsets_at(client, &all, &range.from, "--from")?;
     let until = range.until.as_ref();

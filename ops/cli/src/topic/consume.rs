@@ -27,7 +27,7 @@ use super::consume_group::Membership;
 use super::consume_latest::{NextPositions, all_keys, print_latest, save_positions};
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::layout::Layout;
-use super::outages::{Outages, note_open_transactions, note_truncations};
+use super::outages::{Outages, explain_denial, note_open_transactions, note_truncations};
 use super::printer::Printer;
 use super::separator::Separator;
 use super::span::{Span, chosen_partitions, in_file, offsets_at};
@@ -203,6 +203,12 @@ impl Consume {
     }
 
     pub(super) fn run(&self) -> Result<(), CliError> {
+        let names = self.more.iter().chain([&self.name]);
+        self.print()
+            .map_err(|error| explain_denial(&self.bootstrap, names, error))
+    }
+
+    fn print(&self) -> Result<(), CliError> {
         self.check_flags()?;
         let margin = self.margin.map(Age::duration);
         let range = &RecordRange::new(&self.from.first, self.until(), margin, self.allow_deleted)?;

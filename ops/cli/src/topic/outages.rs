@@ -4,11 +4,15 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use streambus_client::blocking::{Client, Offsets};
-use streambus_client::consumer::{Isolation, Start, Truncation};
+use streambus_client::consumer::{ConsumeError, Isolation, Start, Truncation};
+use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
+use streambus_client::member::GroupError;
 use streambus_client::partition::TopicPartition;
 use streambus_operations::range::held_back;
 use streambus_operations::tiers::{blocked_by_store, unreadable};
+use streambus_operations::{topics, views};
+use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::Offset;
 use streambus_terminal::progress::Progress;
 
@@ -147,6 +151,32 @@ impl Outages {
     pub(super) fn is_lost(&self, partition: &TopicPartition) -> bool {
         self.failures.get(partition) >= Some(&LOOKS_TO_GIVE_UP)
     }
+}
+
+/// Replaces a denial with its cause, if one of the topics is a view that has stopped serving.
+pub(super) fn explain_denial<'n>(
+    bootstrap: &str,
+    mut names: impl Iterator<Item = &'n String>,
+    error: CliError,
+) -> CliError {
+    let CliError::Client { error: cause } = &error else {
+        return error;
+    };
+    let code = match cause {
+        ClientError::Consume(ConsumeError::Refused(code)) => Some(*code),
+        ClientError::Group(GroupError::Refused(refusal)) => Some(refusal.code),
+        other => other.code(),
+    };
+    if code != Some(ErrorCode::TopicAuthorizationFailed) {
+        return error;
+    }
+    let note = connect(bootstrap).ok().and_then(|mut client| {
+        names.find_map(|name| {
+            let topic = topics::find(&mut client, name).ok()?;
+            views::closed_note(&mut client, &topic)
+        })
+    });
+    note.map_or(error, CliError::Refused)
 }
 
 pub(super) fn note_truncations(truncations: Vec<Truncation>, progress: &Progress) {
