@@ -42,21 +42,9 @@ pub(crate) fn check_changes(
         && let Ok(view) = topics::find(client, name)
         && view.is_view()
     {
-        refuse_copy(client, &view)?;
         check_removals(client, &view, changes)?;
     }
     Ok(())
-}
-
-/// Refuses a change of a view that a link would undo, which could bring a revoked key back.
-fn refuse_copy(client: &mut Client, topic: &Topic) -> Result<()> {
-    let Some(link) = streambus_mirror::link_of_view(client, topic) else {
-        return Ok(());
-    };
-    Err(ErrorKind::Conflict.because(format!(
-        "view {} follows link {link}, which would undo this; change it at the source",
-        topic.name
-    )))
 }
 
 /// Refuses a value that no request can carry. A broker would only close the connection.

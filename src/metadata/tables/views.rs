@@ -10,6 +10,7 @@ use rkyv::{Archive, Deserialize, Serialize};
 use streambus_proto::acl::USER_PREFIX;
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
+use streambus_proto::mirror::MirrorState::{Mirroring, Paused, Stopped};
 use streambus_proto::recovery::InternalTopic;
 use streambus_proto::tenant;
 use streambus_rules::views::{Filter, FilterError, FilterText, entries};
@@ -21,6 +22,7 @@ use streambus_settings::views::{
 use streambus_settings::{table, topics};
 
 use super::deleted_owners::{self, DeletedOwner};
+use super::mirror_topics::MirrorTopic;
 use crate::alteration::{self, Rules};
 use crate::apply::{check_new_id, check_new_name, existing_topic};
 use crate::derived::AsPlain;
@@ -50,6 +52,9 @@ pub struct ViewDefinition {
     /// The settings of the filter.
     #[rkyv(with = AsPlain)]
     pub configs: ConfigMap,
+    /// The link that has made the last change, so that the view is its copy. Empty for any other
+    /// view.
+    pub link: String,
 }
 
 impl Record for ViewDefinition {
@@ -140,6 +145,8 @@ pub struct CreateView {
     pub configs: Vec<(String, Option<String>)>,
     /// Whether the view is a copy of one whose owner was deleted.
     pub is_owner_deleted: bool,
+    /// Whether the sender is the link that mirrors the base.
+    pub is_by_link: bool,
 }
 
 impl Decide for CreateView {
@@ -169,6 +176,7 @@ impl Decide for CreateView {
             name: self.name.clone(),
             owner: self.owner.clone(),
             configs: alteration::replaced(&self.configs, &RULES)?,
+            link: sending_link(image, base.id, self.is_by_link),
         };
         check_filter(&definition)?;
         if let Some(id) = tenant {
@@ -220,6 +228,8 @@ pub struct AlterView {
     /// Whether the owner counts as deleted from now on. Without a value, another user does not, and
     /// the same user counts as before.
     pub is_owner_deleted: Option<bool>,
+    /// Whether the sender is the link that mirrors the base.
+    pub is_by_link: bool,
 }
 
 impl Decide for AlterView {
@@ -234,6 +244,9 @@ impl Decide for AlterView {
         })?;
         let key = (view.base, view.id);
         let before = &image.table::<ViewDefinition>()[&key];
+        if !self.is_by_link {
+            refuse_copy(image, view.base, before)?;
+        }
         let mut configs = before.configs.clone();
         let mut alteration = self.alteration.clone();
         if let Alteration::Edit(edits) = &mut alteration {
@@ -250,6 +263,7 @@ impl Decide for AlterView {
             name: before.name.clone(),
             owner: self.owner.as_ref().unwrap_or(&before.owner).clone(),
             configs: alteration::altered(&configs, &alteration, &RULES)?,
+            link: sending_link(image, view.base, self.is_by_link),
         };
         check_filter(&after)?;
         let added_bytes = after.bytes().saturating_sub(before.bytes());
@@ -263,6 +277,31 @@ impl Decide for AlterView {
         };
         Ok([Change::put(key, after)].into_iter().chain(mark).collect())
     }
+}
+
+/// The value of [`ViewDefinition::link`] after a command.
+fn sending_link(image: &Image, base: TopicId, is_by_link: bool) -> String {
+    let mirror = image.table::<MirrorTopic>().get(&base);
+    let mirror = mirror.filter(|_| is_by_link);
+    mirror.map_or_else(String::new, |it| it.source.link.clone())
+}
+
+/// Refuses a change that a link would undo, which could bring a revoked key back. A link follows
+/// its copies until their base switches.
+fn refuse_copy(image: &Image, base: TopicId, view: &ViewDefinition) -> Result<(), Refusal> {
+    let is_followed = image.table::<MirrorTopic>().get(&base).is_some_and(|it| {
+        it.source.link == view.link
+            && it.source.exists(image)
+            && matches!(it.state(), Mirroring | Paused | Stopped)
+    });
+    if !is_followed {
+        return Ok(());
+    }
+    let message = format!(
+        "view {} follows link {}, which would undo this; change it at the source",
+        view.name, view.link
+    );
+    Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
 const RULES: Rules<'static> = Rules {

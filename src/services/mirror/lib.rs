@@ -82,4 +82,4 @@ pub use settings::LinkSettings;
 pub use status::{JobState, JobStatus, TopicVerdict};
 pub use tail_file::RecordLine;
 pub use torn::{CommitsAtRisk, ProducerAtRisk};
-pub use views::{ViewBases, ViewDefinition, link_of_view, new_view, view_definitions};
+pub use views::{ViewBases, ViewDefinition, new_view, view_definitions};

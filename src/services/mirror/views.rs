@@ -10,11 +10,9 @@ use serde::{Deserialize, Serialize};
 use streambus_client::blocking::{Client, ConfigOwner, ConfigSet, GroupPositions, NewTopic};
 use streambus_client::error::ClientError;
 use streambus_client::gathered::Gathered;
-use streambus_client::mirror::MirrorQuery;
 use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_proto::inserted::Inserted;
-use streambus_proto::mirror::MirrorState;
 use streambus_proto::tenant::split;
 use streambus_settings::views::{OF, OWNER, OWNER_ADDRESS, OWNER_DELETED};
 
@@ -60,23 +58,6 @@ pub fn new_view(name: &str, definition: &ViewDefinition) -> NewTopic {
         configs: definition.clone().into_iter().collect(),
         ..NewTopic::default()
     }
-}
-
-/// The link that would undo a change of this view. `None` also if the user may not find out.
-pub fn link_of_view(client: &mut Client, view: &Topic) -> Option<String> {
-    let base = view.view_of.as_deref()?;
-    let query = MirrorQuery {
-        topics: Some(vec![base.to_owned()]),
-        ..MirrorQuery::default()
-    };
-    let mirror = client.describe_mirrors(&query).ok()?.topics.pop()?;
-    let is_followed = matches!(mirror.state, MirrorState::Mirroring | MirrorState::Paused);
-    if !is_followed || status::is_read_denied(client) {
-        return None;
-    }
-    let copies = CopiedView::read_all(client, &mirror.source.link).ok()?;
-    let is_copy = copies.get(&*view.name)?.is(view);
-    is_copy.then_some(mirror.source.link)
 }
 
 /// A view that a link has copied. The status topic stores these, from cluster version 6 on.

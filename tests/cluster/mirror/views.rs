@@ -1,6 +1,8 @@
 //! A link copies the definitions of views and the offsets in them, and no records.
 
+use streambus_client::blocking::{ConfigChange, ConfigOperation};
 use streambus_client::member::GroupMetadata;
+use streambus_proto::error_code::ErrorCode;
 
 use super::*;
 use crate::bank;
@@ -60,6 +62,39 @@ fn a_view_follows_with_its_keys_its_owner_its_acls_and_its_offsets() {
     assert!(mirror.good("acl list").out.contains("ann"));
     mirror.write("ticks -K:", "A:5 B:6");
     assert_eq!(mirror.good("topic consume mine").out, "2\n3\n6\n");
+}
+
+#[test]
+fn the_broker_refuses_to_change_a_copy_until_its_base_switches() {
+    let source = with_ticks("");
+    let mirror = Side::new();
+    create_view(&source, "copied", "A,B");
+    mirror.link("dr", &source, "");
+    mirror.await_records("copied", &source);
+    for view in ["own", "adopted"] {
+        create_view(&mirror, view, "A,B");
+    }
+    create_view(&source, "adopted", "A,B");
+    let revoke = |view: &str, validate_only| {
+        let change = ConfigChange {
+            name: "view.keys".to_owned(),
+            operation: ConfigOperation::Subtract("A".to_owned()),
+        };
+        let view = ConfigResource::Topic(view.to_owned());
+        let altered = mirror
+            .client()
+            .alter_configs(&view, &[change], validate_only);
+        altered.map_err(|error| error.code())
+    };
+    let refused = Err(Some(ErrorCode::PolicyViolation));
+    eventually("the link adopts the equal view", || {
+        revoke("adopted", true) == refused
+    });
+    assert_eq!(revoke("copied", false), refused);
+    assert_eq!(setting(&mirror, "copied", "view.keys").unwrap(), "A,B");
+    assert_eq!(revoke("own", false), Ok(()));
+    mirror.good("mirror promote dr");
+    assert_eq!(revoke("copied", false), Ok(()));
 }
 
 fn create_ann(side: &Side) {

@@ -119,6 +119,7 @@ impl<H: Host> Call<H> {
             owner,
             configs,
             is_owner_deleted: given.is_owner_deleted == Some(true),
+            is_by_link: self.is_link(),
         })
     }
 
@@ -152,7 +153,13 @@ impl<H: Host> Call<H> {
             alteration,
             owner,
             is_owner_deleted: given.is_owner_deleted,
+            is_by_link: self.is_link(),
         })
+    }
+
+    /// Links are the only service that creates or changes views.
+    fn is_link(&self) -> bool {
+        self.conn.principal.is_service()
     }
 
     /// This comes before any look-up, so that a denied client does not learn whether a base exists.

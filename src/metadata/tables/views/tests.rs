@@ -10,9 +10,10 @@ use crate::test_cluster::{ID, TestCluster, auto, given, map};
 use crate::{Command, Edit, FIFTH_VERSION, SIXTH_VERSION, snapshot};
 
 impl Golden for Edit<ViewDefinition> {
-    const BYTES: &'static [u8] = b"\x04\x01c\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
+    const BYTES: &'static [u8] = b"\x04\x01k\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
         \xee\xff\xff\xff\x89\x00\x00\x00\xef\xff\xff\xfffedcba98765432100123456789abcdef\x01mine\
-        \xff\xff\xff\xffalice\xff\xff\xff10.0.0.1\xb7\xff\xff\xff\x01\x00\x00\x00";
+        \xff\xff\xff\xffalice\xff\xff\xff10.0.0.1\xb7\xff\xff\xff\x01\x00\x00\x00dr\xff\xff\xff\
+        \xff\xff\xff";
 
     fn sample() -> Self {
         let creation = CreateView::sample();
@@ -20,6 +21,7 @@ impl Golden for Edit<ViewDefinition> {
             name: creation.name,
             owner: creation.owner,
             configs: map(&[(KEYS, "ACME,INIT")]),
+            link: "dr".to_owned(),
         };
         Edit {
             key: (TopicId(*b"fedcba9876543210"), creation.id),
@@ -29,10 +31,10 @@ impl Golden for Edit<ViewDefinition> {
 }
 
 impl Golden for CreateView {
-    const BYTES: &'static [u8] = b"\xa0\x00b\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
+    const BYTES: &'static [u8] = b"\xa0\x00c\x00\x00\x00view.keysACME,INIT\x89\x00\x00\x00\
         \xee\xff\xff\xff\x01\x89\x00\x00\x00\xee\xff\xff\xffmine\xff\xff\xff\xff0123456789abcdef\
         ticks\xff\xff\xff\x03\x00\x00\x00\x02\x00alice\xff\xff\xff10.0.0.1\xb9\xff\xff\xff\x01\
-        \x00\x00\x00\x00";
+        \x00\x00\x00\x00\x00";
 
     fn sample() -> Self {
         CreateView {
@@ -44,14 +46,15 @@ impl Golden for CreateView {
             owner: ViewOwner::new("alice", [10, 0, 0, 1].into()),
             configs: given(&[(KEYS, "ACME,INIT")]),
             is_owner_deleted: false,
+            is_by_link: false,
         }
     }
 }
 
 impl Golden for AlterView {
-    const BYTES: &'static [u8] = b"\xa1\x00G\x00\x00\x00view.keys\x89\x00\x00\x00\xf7\xff\xff\
+    const BYTES: &'static [u8] = b"\xa1\x00H\x00\x00\x00view.keys\x89\x00\x00\x00\xf7\xff\xff\
         \xff\x02\x01ACME\xff\xff\xff\xff0123456789abcdef\x01\xdd\xff\xff\xff\x01\x00\x00\x00\x01\
-        alice\xff\xff\xff10.0.0.1\x01\x01";
+        alice\xff\xff\xff10.0.0.1\x01\x01\x00";
 
     fn sample() -> Self {
         let creation = CreateView::sample();
@@ -60,6 +63,7 @@ impl Golden for AlterView {
             alteration: edit(KEYS, ConfigOp::Append, "ACME"),
             owner: Some(creation.owner),
             is_owner_deleted: Some(true),
+            is_by_link: false,
         }
     }
 }
@@ -111,6 +115,7 @@ fn alter(cluster: &mut TestCluster, alteration: Alteration) -> Result<(), ErrorC
         alteration,
         owner: None,
         is_owner_deleted: None,
+        is_by_link: false,
     };
     let decided = cluster.decide(&change.into());
     decided.map_err(|refusal| refusal.code)
@@ -300,6 +305,7 @@ fn snapshots_and_differences_carry_views() {
         alteration: edit(KEYS, ConfigOp::Subtract, "A"),
         owner: Some(ViewOwner::new("bob", [10, 0, 0, 2].into())),
         is_owner_deleted: None,
+        is_by_link: false,
     };
     let id = TopicId([2; 16]);
     for command in [

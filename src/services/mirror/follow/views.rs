@@ -18,8 +18,8 @@ use streambus_proto::acl::{AclFilter, ResourceType};
 use streambus_proto::error_code::ErrorCode;
 use streambus_proto::ids::TopicId;
 use streambus_proto::inserted::Inserted;
-use streambus_proto::tenant::Quota;
-use streambus_settings::views::{OWNER, OWNER_DELETED, OWNER_DELETED_HERE};
+use streambus_proto::tenant::{Quota, split};
+use streambus_settings::views::{OF, OWNER, OWNER_DELETED, OWNER_DELETED_HERE};
 
 use super::quotas::with_quotas_lifted;
 use super::{LinkFollower, RoundSnapshot};
@@ -237,6 +237,8 @@ impl LinkFollower {
                 definition.is_some() && definition == comparison.local.definitions.get(&*view.name);
             let originals = self.views.originals[&base.id].as_ref();
             if is_equal || originals.is_some_and(|all| counterpart.is_some() || all.contains(&id)) {
+                let notes = claim_view(self.local.client()?, view)?;
+                comparison.notes.extend(notes);
                 let copy = CopiedView {
                     base: base.name.clone(),
                     id: Some(id),
@@ -364,6 +366,20 @@ fn originals_here(source: &mut Client, base: &MirroredTopic) -> Result<Option<BT
     }
     let copies = CopiedView::read_all(source, &successor.source.link)?.into_values();
     Ok(Some(copies.filter_map(|it| it.source_id).inserted()))
+}
+
+/// Changes nothing in a view, so that the cluster knows it as the link's, and refuses the changes
+/// of others. Returns a note if the cluster refuses.
+fn claim_view(local: &mut Client, view: &Topic) -> Result<Option<String>> {
+    let base = view.stored_name();
+    let own_name = split(base).map_or(base, |(_, own)| own);
+    let change = ConfigChange {
+        name: OF.to_owned(),
+        operation: ConfigOperation::Set(own_name.to_owned()),
+    };
+    let resource = ConfigResource::Topic(view.name.to_string());
+    let refusal = local.alter_configs(&resource, &[change], false).err();
+    refusal.map(|error| note_of(&view.name, error)).transpose()
 }
 
 /// Whether this cluster has deleted the owner of a view. A view that is gone counts as such.

@@ -30,6 +30,7 @@ fn host() -> Rc<TestHost> {
             owner: ViewOwner::new(owner, [10, 0, 0, 1].into()),
             configs: vec![(KEYS.to_owned(), Some("A".to_owned()))],
             is_owner_deleted: false,
+            is_by_link: false,
         };
         answered(async { Ok(host.submit(creation.into()).await) }).unwrap();
     }
