@@ -13,6 +13,9 @@ const COUNTS: [(&str, &str); 2] = [
     ("replicationFactor", "replication_factor"),
 ];
 
+/// The broker takes these only together. An owner alone would get the operator's address.
+const VIEW_OWNER: [&str; 2] = ["view.owner", "view.owner.address"];
+
 pub(crate) struct Topic;
 
 impl Content for Topic {
@@ -102,6 +105,16 @@ fn changes(resource: &Value, topic: Option<&Value>) -> Value {
             body["settings"][name] = json!(value);
         }
     }
+    if VIEW_OWNER
+        .iter()
+        .any(|name| body["settings"][*name].is_string())
+    {
+        for (name, value) in declared(resource) {
+            if VIEW_OWNER.contains(&name.as_str()) {
+                body["settings"][name] = json!(value);
+            }
+        }
+    }
     for name in earlier.as_object().into_iter().flat_map(Map::keys) {
         if resource["spec"]["settings"][name].is_null() && !live["settings"][name].is_null() {
             body["settings"][name] = Value::Null;
@@ -153,5 +166,18 @@ mod tests {
         }
         let resource = json!({"spec": {"settings": {"a": "1d"}}, "status": {"settings": day}});
         assert_eq!(changes(&resource, None), json!({"settings": {"a": "1d"}}));
+    }
+
+    #[test]
+    fn the_owner_of_a_view_and_its_address_change_together() {
+        let settings = json!({"view.owner": "User:ann", "view.owner.address": "10.0.0.1"});
+        let resource = json!({"spec": {"settings": settings}});
+        let both = json!({"settings": settings});
+        assert_eq!(changes(&resource, Some(&both)), json!({}));
+        for name in VIEW_OWNER {
+            let mut topic = both.clone();
+            topic["settings"][name] = json!("other");
+            assert_eq!(changes(&resource, Some(&topic)), both, "{name}");
+        }
     }
 }
