@@ -297,10 +297,14 @@ fn refuse_copy(image: &Image, base: TopicId, view: &ViewDefinition) -> Result<()
     if !is_followed {
         return Ok(());
     }
-    let message = format!(
-        "view {} follows link {}, which would undo this; change it at the source",
-        view.name, view.link
-    );
+    let ViewDefinition { name, link, .. } = view;
+    let remedy = "which would undo this; change it at the source";
+    if tenant_of(name).is_some() {
+        // A tenant does not see links.
+        let message = format!("view {name} follows a link, {remedy}");
+        return Err(Refusal::of_tenant(message));
+    }
+    let message = format!("view {name} follows link {link}, {remedy}");
     Err(Refusal::new(ErrorCode::PolicyViolation, message))
 }
 
