@@ -272,10 +272,11 @@ def ranges(desk: Desk, chance: random.Random) -> None:
     flags = [f"--from=timestamp:{first}", f"--until=timestamp:{until}"]
     wanted = [row for row, at in zip(rows, times, strict=True) if first <= at < until]
     assert len(wanted) == 599
-    before = desk.fetched_bytes()
-    printed = desk.user.run("sql", "--format=json", *flags, "SELECT * FROM ticks ORDER BY n")
-    assert [json.loads(line) for line in printed.splitlines()] == wanted
-    assert 0 < desk.fetched_bytes() - before < 1_500_000, "the topic has 6 MB"
+    for margin, bytes_max in [([], 6_000_000), (["--margin=1h"], 1_500_000)]:
+        before = desk.fetched_bytes()
+        printed = desk.user.run("sql", "--format=json", *flags, *margin, "SELECT * FROM ticks ORDER BY n")
+        assert [json.loads(line) for line in printed.splitlines()] == wanted
+        assert 0 < desk.fetched_bytes() - before < bytes_max, "the topic has 6 MB"
     wanted.sort(key=lambda row: (row["symbol"], times[row["n"]], row["n"]))
     check_rows(desk.export("SELECT * FROM ticks ORDER BY symbol, _timestamp, n", *flags), wanted)
     desk.refuse("raise --state-limit", "SELECT * FROM ticks ORDER BY symbol, _timestamp", "--state-limit=64KiB")

@@ -4,11 +4,12 @@
 //! records, and a filter on each record between them.
 
 mod deletion;
+mod search;
 
 use std::ops::Range;
 use std::time::Duration;
 
-use streambus_client::blocking::{Client, LogRanges, Offsets, RangeCursor};
+use streambus_client::blocking::{Client, LogRanges, Offsets};
 use streambus_client::consumer::Isolation;
 use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
@@ -17,13 +18,7 @@ use crate::position::Position;
 use crate::seek::SeekPlan;
 use crate::{ErrorKind, Hint, Result};
 pub use deletion::Deletion;
-
-/// The default of `message.timestamp.after.max.ms`. Under it, a record that is stamped this long
-/// after a range was also written after the range.
-const MARGIN: Duration = Duration::from_hours(1);
-/// The search for an end stops after this many records in a row beyond the margin. Fewer may be
-/// stray timestamps, which recorded data can have at any distance.
-const BEYOND_RECORDS_MAX: u32 = 1_000;
+pub use search::{LateSearch, Skips};
 
 /// The timestamps that a reader wants, in milliseconds since 1970. The default takes all.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -52,40 +47,33 @@ pub struct RecordRange {
     pub until: Option<Position>,
     /// Whether to read the rest if some of its records are deleted.
     pub allows_deleted: bool,
-    margin_ms: i64,
+    margin_ms: Option<i64>,
 }
 
 impl RecordRange {
-    /// `margin` says how far past a time in `until` the search for late records goes.
+    /// `margin` says how far past a time in `until` the search for late records goes. Without one,
+    /// it goes to the end, and the range is exact.
     pub fn new(
         from: &Position,
         until: Option<&Position>,
         margin: Option<Duration>,
         allows_deleted: bool,
-    ) -> Result<RecordRange> {
-        let range = RecordRange {
+    ) -> RecordRange {
+        RecordRange {
             from: from.fixed(),
             until: until.map(Position::fixed),
             allows_deleted,
-            margin_ms: i64::try_from(margin.unwrap_or(MARGIN).as_millis()).unwrap_or(i64::MAX),
-        };
-        let reversed = match (&range.from, &range.until) {
+            margin_ms: margin.map(|it| i64::try_from(it.as_millis()).unwrap_or(i64::MAX)),
+        }
+    }
+
+    /// Whether it ends before its start, whatever the logs have.
+    pub fn is_reversed(&self) -> bool {
+        match (&self.from, &self.until) {
             (Position::Offset(first), Some(Position::Offset(end)))
-            | (Position::Time(first), Some(Position::Time(end))) => {
-                (end < first).then_some((first, end))
-            }
-            _ => None,
-        };
-        if let Some((first, end)) = reversed {
-            return Err(ErrorKind::Invalid.because(format!(
-                "the range is refused: it ends at {end}, before its start at {first}"
-            )));
+            | (Position::Time(first), Some(Position::Time(end))) => end < first,
+            _ => false,
         }
-        if margin.is_some() && range.times().until_ms.is_none() {
-            let why = "a margin is refused: the range does not end at a time";
-            return Err(ErrorKind::Invalid.because(why));
-        }
-        Ok(range)
     }
 
     /// Selects its records among those between its offsets.
@@ -122,8 +110,14 @@ impl RecordRange {
         self.allowed(deletions)
     }
 
-    /// The same for a range from the start of the logs, if no record is left before its `ends`.
-    pub fn check_ends(&self, logs: &LogRanges, ends: &Offsets) -> Result<Vec<Deletion>> {
+    /// The same for a range from the start of the logs, if no record is left before its ends. That
+    /// is unknown until the search is over.
+    pub fn check_ends(&self, search: &LateSearch) -> Result<Vec<Deletion>> {
+        if !search.is_over() {
+            return Ok(Vec::new());
+        }
+        let logs = search.logs();
+        let ends = search.ends();
         let has_records = logs.iter().any(|(one, log)| log.start < ends[one]);
         if self.from != Position::Earliest || !self.has_fixed_end() || has_records {
             return Ok(Vec::new());
@@ -190,20 +184,20 @@ impl RecordRange {
         Err(ErrorKind::Conflict.because(why).hinting(Hint::AllowDeleted))
     }
 
-    /// The offset after its last record in each partition. `untils` has the offsets at `until`, as
-    /// [`offsets_at`] returns them. For a time, this reads on to find the records that came late.
-    pub fn ends(&self, client: &mut Client, logs: &LogRanges, untils: &Offsets) -> Result<Offsets> {
-        let mut ends = Offsets::new();
-        for (one, log) in logs {
-            let mut end = untils.get(one).map_or(log.end, |at| log.end.min(*at));
-            if let Some(until_ms) = self.times().until_ms {
-                let rest = end.max(log.start)..log.end;
-                let search = EndSearch::new(end, until_ms, self.margin_ms);
-                end = search.run(client, one, rest)?;
-            }
-            ends.insert(one.clone(), end);
-        }
-        Ok(ends)
+    /// Prepares the search for its ends, and returns what [`Self::check_starts`] does. `starts` and
+    /// `untils` have the offsets at its positions, as [`offsets_at`] returns them.
+    pub fn begin_search(
+        &self,
+        client: &mut Client,
+        starts: &Offsets,
+        untils: &Offsets,
+    ) -> Result<(LateSearch, Vec<Deletion>)> {
+        let partitions: Vec<_> = starts.keys().cloned().collect();
+        let logs = client
+            .log_ranges(&partitions, Isolation::ReadUncommitted)
+            .whole()?;
+        let deletions = self.check_starts(client, &logs, starts)?;
+        Ok((LateSearch::new(self, logs, starts, untils), deletions))
     }
 }
 
@@ -224,88 +218,4 @@ pub fn offsets_at(
 /// Says which offsets wait for an open transaction.
 pub fn held_back(partition: &TopicPartition, stable: Offset, end: Offset) -> String {
     format!("an open transaction holds back {partition} from offset {stable} to {end}")
-}
-
-/// Finds the last record before a time, among those that follow the first later one.
-#[derive(Debug)]
-struct EndSearch {
-    end: Offset,
-    until_ms: i64,
-    /// The time at which the margin ends.
-    beyond_ms: i64,
-    /// How many of the last records were beyond the margin.
-    beyond_records: u32,
-}
-
-impl EndSearch {
-    fn new(end: Offset, until_ms: i64, margin_ms: i64) -> EndSearch {
-        EndSearch {
-            end,
-            until_ms,
-            beyond_ms: until_ms.saturating_add(margin_ms),
-            beyond_records: 0,
-        }
-    }
-
-    fn is_over(&self) -> bool {
-        self.beyond_records == BEYOND_RECORDS_MAX
-    }
-
-    /// It ignores records after the search is over, so the size of a fetch changes no result.
-    fn take(&mut self, offset: Offset, timestamp: i64) {
-        if self.is_over() || timestamp < 0 {
-            return;
-        }
-        if timestamp < self.until_ms {
-            self.end = Offset(offset.0 + 1);
-        }
-        if timestamp < self.beyond_ms {
-            self.beyond_records = 0;
-        } else {
-            self.beyond_records += 1;
-        }
-    }
-
-    /// Open transactions count too, so that the reader can say that they hold records back.
-    fn run(
-        mut self,
-        client: &mut Client,
-        partition: &TopicPartition,
-        rest: Range<Offset>,
-    ) -> Result<Offset> {
-        let cursor = RangeCursor::new(partition.clone(), rest, Isolation::ReadUncommitted);
-        let mut cursor = cursor.beginning_small();
-        while !self.is_over()
-            && let Some(fetched) = client.read_next(&mut cursor)?
-        {
-            fetched.records(|_, record| self.take(record.offset, record.timestamp))?;
-        }
-        Ok(self.end)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_a_long_run_beyond_the_margin_ends_the_search() {
-        // The range ends at 100, and the margin at 110. A row has runs of (timestamp, records).
-        let table: [(&[(i64, usize)], i64); 6] = [
-            (&[(100, 5)], 0),
-            (&[(i64::MAX, 1), (99, 2), (100, 1)], 3),
-            (&[(109, 5_000), (0, 1)], 5_001),
-            (&[(110, 999), (105, 1), (110, 999), (99, 1)], 2_000),
-            (&[(110, 1_000), (99, 1)], 0),
-            (&[(110, 1), (-1, 2_000), (99, 1), (-1, 1)], 2_002),
-        ];
-        for (runs, end) in table {
-            let mut search = EndSearch::new(Offset(0), 100, 10);
-            let times = runs.iter().flat_map(|(time, count)| vec![*time; *count]);
-            for (offset, timestamp) in (0..).zip(times) {
-                search.take(Offset(offset), timestamp);
-            }
-            assert_eq!(search.end, Offset(end), "{runs:?}");
-        }
-    }
 }

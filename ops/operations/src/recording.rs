@@ -17,7 +17,7 @@ use streambus_client::partition::TopicPartition;
 use streambus_proto::ids::Offset;
 use streambus_proto::records::{BatchView, Record};
 
-use crate::range::{Deletion, RecordRange, TimeFilter};
+use crate::range::{Deletion, LateSearch, RecordRange, Skips, TimeFilter};
 use crate::{ErrorKind, Hint, OperationError, Result};
 pub use clock::{InvalidTimeUnit, TimeHeader, TimeUnit};
 use merge::Merge;
@@ -42,6 +42,7 @@ pub struct Recording {
     /// A reading fails if no partition advances for this long.
     pub patience: Duration,
     times: TimeFilter,
+    skips: Skips,
     time_header: Option<TimeHeader>,
 }
 
@@ -57,23 +58,27 @@ pub type Keep<'k, T> = dyn FnMut(&BatchView<'_>, &Record<'_>) -> T + 'k;
 
 impl Recording {
     /// The records of a range. `starts` and `untils` have the offsets at its positions.
+    ///
+    /// `finish` runs the search to its end. That comes first, because a late record of one
+    /// partition may be due before the records of another.
     pub fn new(
         client: &mut Client,
         range: &RecordRange,
         starts: Offsets,
         untils: &Offsets,
         time_header: Option<TimeHeader>,
+        finish: impl FnOnce(&mut Client, &mut LateSearch) -> Result<()>,
     ) -> Result<Recording> {
+        let (mut search, mut deletions) = range.begin_search(client, &starts, untils)?;
+        finish(client, &mut search)?;
+        assert!(search.is_over(), "the range would lack late records");
+        deletions.extend(range.check_ends(&search)?);
         let partitions: Vec<_> = starts.keys().cloned().collect();
-        let logs = client
-            .log_ranges(&partitions, Isolation::ReadUncommitted)
-            .whole()?;
-        let mut deletions = range.check_starts(client, &logs, &starts)?;
         let stable = client
             .end_offsets(&partitions, Isolation::ReadCommitted)
             .whole()?;
-        let ends = range.ends(client, &logs, untils)?;
-        deletions.extend(range.check_ends(&logs, &ends)?);
+        let logs = search.logs();
+        let ends = search.ends();
         let mut notes: Vec<_> = deletions.iter().map(Deletion::to_string).collect();
         let mut ranges = Vec::new();
         for (one, start) in starts {
@@ -93,6 +98,7 @@ impl Recording {
             notes,
             patience: PATIENCE,
             times: range.times(),
+            skips: search.skips(),
             time_header,
         })
     }
@@ -100,7 +106,9 @@ impl Recording {
     /// The offsets in the ranges. Compaction and transactions leave fewer records.
     pub fn offset_count(&self) -> u64 {
         let ranges = self.ranges.iter();
-        ranges.map(|(_, it)| it.end.0.abs_diff(it.start.0)).sum()
+        ranges
+            .map(|(one, it)| self.skips.count_wanted(one, it))
+            .sum()
     }
 
     /// Passes each record to `each` in the merged order, until that breaks or `stop` is set.
@@ -128,7 +136,12 @@ impl Recording {
             let mut has_moved = false;
             open.retain_mut(|it| {
                 let (one, range) = &self.ranges[it.source];
-                let position = consumer.position(one).unwrap_or(it.position);
+                let fetched = consumer.position(one).unwrap_or(it.position);
+                // Reading up to a late record would hold up the pace of all partitions.
+                let position = self.skips.next_wanted(one, fetched);
+                if position != fetched {
+                    consumer.assign(one.clone(), Start::Offset(position));
+                }
                 has_moved |= std::mem::replace(&mut it.position, position) != position;
                 if position >= range.end {
                     consumer.unassign(one);
@@ -210,8 +223,9 @@ impl Recording {
         consumer.poll(&mut |one, batch, record| {
             let found = self.ranges.binary_search_by(|(known, _)| known.cmp(one));
             let source = found.expect("only these partitions are assigned");
-            let is_wanted =
-                record.offset < self.ranges[source].1.end && self.times.takes(record.timestamp);
+            let is_wanted = record.offset < self.ranges[source].1.end
+                && self.times.takes(record.timestamp)
+                && !self.skips.hides(one, record);
             if !is_wanted || failure.is_some() {
                 return;
             }

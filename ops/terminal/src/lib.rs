@@ -15,6 +15,7 @@ pub mod output;
 pub mod profile;
 mod program;
 pub mod progress;
+pub mod range;
 pub mod remedy;
 pub mod usage;
 

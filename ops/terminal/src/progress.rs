@@ -38,13 +38,6 @@ impl Progress {
         Self::with(what, || (ProgressBar::new(total), BYTES_TO_AN_END))
     }
 
-    /// Starts a spinner for work that counts nothing.
-    pub fn waiting(what: String) -> Self {
-        Self::with(what, || {
-            (ProgressBar::new_spinner(), "{spinner} {msg}, {elapsed}")
-        })
-    }
-
     /// No bar, for when a person is typing.
     pub fn hidden() -> Self {
         Self {
@@ -59,6 +52,14 @@ impl Progress {
             bar.println(crate::output::inert(line));
         } else {
             eprintln!("{line}");
+        }
+    }
+
+    /// Hides the bar during `work`, which may show a bar of its own and must not use this one.
+    pub fn suspend<T>(&self, work: impl FnOnce() -> T) -> T {
+        match &self.bar {
+            Some(bar) => bar.suspend(work),
+            None => work(),
         }
     }
 

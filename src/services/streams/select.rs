@@ -16,6 +16,7 @@ use streambus_client::router::Topic;
 use streambus_proto::acl::{AclOperation, ResourceType};
 use streambus_proto::ids::Offset;
 use streambus_proto::inserted::Inserted;
+use streambus_proto::records::Record;
 use streambus_schemas::DataType;
 use streambus_sql::{CellRows, Destination, Halt, Local, Output, Plan, Sighting, Step};
 use streambus_telemetry::now_ms;
@@ -66,11 +67,14 @@ pub struct Excerpt {
     /// Other partitions are read whole. On a live tail, only the starts count.
     pub offsets: LogRanges,
     /// Selects among the records at these offsets.
-    pub takes: Arc<TimeTest>,
+    pub takes: Arc<RecordTest>,
+    /// Whether another part follows. [`Select::run`] then returns after this one, and needs
+    /// [`Select::continue_with`].
+    pub is_continued: bool,
 }
 
-/// Whether a record of this topic with this timestamp counts.
-pub type TimeTest = dyn Fn(&str, i64) -> bool + Send + Sync;
+/// Whether a record of this partition counts.
+pub type RecordTest = dyn Fn(&TopicPartition, &Record<'_>) -> bool + Send + Sync;
 
 /// Records that gave no row, for one reason.
 #[derive(Debug, Clone, Serialize, ToSchema)]
@@ -90,7 +94,9 @@ pub struct Select {
     /// The next offset of each partition that is still read, and where to stop.
     open: BTreeMap<TopicPartition, (Offset, Option<Offset>)>,
     extent: Extent,
-    takes: Option<Arc<TimeTest>>,
+    takes: Option<Arc<RecordTest>>,
+    /// Whether another part of its excerpt follows.
+    is_continued: bool,
     /// What the next fetch may take from one partition.
     partition_bytes_max: i32,
     /// Whether its rows become one file, from which none can be taken back.
@@ -193,6 +199,7 @@ impl Select {
             open,
             extent,
             takes: excerpt.map(|it| Arc::clone(&it.takes)),
+            is_continued: excerpt.is_some_and(|it| it.is_continued),
             partition_bytes_max: match excerpt {
                 Some(_) => EXCERPT_FETCH_BYTES,
                 None => FetchBounds::default().partition_bytes_max,
@@ -220,6 +227,42 @@ impl Select {
             Box::pin(select.find_writers(client)).await?;
         }
         Ok(select)
+    }
+
+    /// Adds the next part of its excerpt, which has an entry for each partition of the first part.
+    ///
+    /// # Errors
+    /// Why a topic can't be read.
+    pub fn continue_with(&mut self, client: &mut Client, excerpt: &Excerpt) -> Result<()> {
+        assert!(self.awaits_excerpt(), "the former part comes first");
+        self.takes = Some(Arc::clone(&excerpt.takes));
+        self.is_continued = excerpt.is_continued;
+        let client = client.as_async();
+        // A result that is partial already waits for no further transaction.
+        let mut deadline = Instant::now();
+        if self.held_back.is_empty() {
+            deadline += COMMITS_WITHIN;
+        }
+        for name in self.plan.topics() {
+            let topic = finish(Box::pin(existing_topic(client, name)))?;
+            let held_back = &mut self.held_back;
+            let settling = settled_ends(client, &topic, Some(excerpt), deadline, held_back);
+            let ends = finish(Box::pin(settling))?;
+            for (partition, stable) in partitions_of(&topic).zip(ends) {
+                if let Some(wanted) = excerpt.offsets.get(&partition) {
+                    let end = wanted.end.min(Offset(stable));
+                    if wanted.start < end {
+                        self.open.insert(partition, (wanted.start, Some(end)));
+                    }
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether it has taken all records so far, and another part of its excerpt follows.
+    fn awaits_excerpt(&self) -> bool {
+        self.is_continued && self.open.is_empty() && self.inbox.is_empty() && !self.engine.is_busy()
     }
 
     async fn find_writers(&mut self, client: &mut AsyncClient) -> Result<()> {
@@ -391,7 +434,7 @@ impl Select {
         loop {
             let round = self.work(&mut consumer, asker.as_async(), COMMAND_SLICE);
             finish(Box::pin(round))?;
-            if !after_round(self) || self.has_ended() {
+            if !after_round(self) || self.has_ended() || self.awaits_excerpt() {
                 return Ok(self.has_ended());
             }
         }
@@ -452,7 +495,11 @@ impl Select {
         let now = now_ms();
         // A look at the clock after each record would take a good part of a small record's time.
         let mut step = Step::begin();
-        while !self.has_ended() && !self.needs_input() && self.output.bytes() < OUTPUT_BYTES_MAX {
+        while !self.has_ended()
+            && !self.needs_input()
+            && !self.awaits_excerpt()
+            && self.output.bytes() < OUTPUT_BYTES_MAX
+        {
             match (self.step(now), self.inbox.first()) {
                 (Ok(()), _) if !step.is_over() => {}
                 (Ok(()), _) if began.elapsed() >= slice => break,
@@ -542,7 +589,7 @@ impl Select {
             let end = self.open.get(partition).and_then(|(_, end)| *end);
             let takes = self.takes.as_deref();
             if end.is_some_and(|end| record.offset >= end)
-                || takes.is_some_and(|takes| !takes(&partition.topic, record.timestamp))
+                || takes.is_some_and(|takes| !takes(partition, record))
             {
                 return;
             }

@@ -9,12 +9,44 @@ use super::*;
 use crate::cli::command;
 
 const MINUTE_MS: i64 = 60_000;
+const DAY_MINUTES: i64 = 24 * 60;
+
+/// The capital letters of an output, in the order of the alphabet.
+fn sorted(output: &str) -> String {
+    let mut capitals: Vec<_> = output.chars().filter(char::is_ascii_uppercase).collect();
+    capitals.sort_unstable();
+    capitals.into_iter().collect()
+}
 
 impl Market {
     /// The flags for the minutes after the open.
     fn minutes(&self, from: i64, until: i64) -> String {
         let [from, until] = [from, until].map(|minute| self.open_ms + minute * MINUTE_MS);
         format!("--from timestamp:{from} --until timestamp:{until}")
+    }
+
+    fn sql(&self, text: &str, flags: &str) -> CommandOutput {
+        let mut words = vec!["sql", text, "--format", "json"];
+        words.extend(flags.split(' '));
+        run(self.address(), &words, b"")
+    }
+
+    /// The capital letters are two days old. All but `A` follow 1,200 records of today.
+    fn with_a_day_loaded_late() -> Market {
+        let market = Market::new();
+        market.good("topic create t -p 2");
+        let old_ms = -2 * DAY_MINUTES * MINUTE_MS;
+        let mut ticks = vec![(0, old_ms, r#"{"v":"A"}"#)];
+        for (partition, value) in [
+            (0, r#"{"v":"B"}"#),
+            (0, r#"{"v":"C"}"#),
+            (1, r#"{"v":"D"}"#),
+        ] {
+            ticks.extend([(partition, 0, r#"{"v":"x"}"#)].repeat(1_200));
+            ticks.push((partition, old_ms + 1, value));
+        }
+        market.write("t", &ticks);
+        market
     }
 
     /// The capital letters are in the first five minutes. `s` is stamped ahead, and `D` is late.
@@ -69,18 +101,87 @@ fn stray_timestamps_neither_end_a_range_nor_enter_it() {
 }
 
 #[test]
-fn reading_stops_a_margin_after_the_range() {
+fn a_record_that_came_a_day_late_is_in_its_range() {
+    let market = Market::with_a_day_loaded_late();
+    let range = market.minutes(-2 * DAY_MINUTES, -DAY_MINUTES);
+    let read = |line: &str| sorted(&market.good(&format!("topic consume {line} -f %v")).out);
+    assert_eq!(read(&format!("t {range}")), "ABCD");
+    market.good("topic create v --set view.of=t --set view.key.prefixes={");
+    assert_eq!(read(&format!("v {range}")), "ABCD");
+    market.good(&format!("topic replay t {range} --into copy --speed max"));
+    assert_eq!(read("copy"), "ABCD");
+    let captured = market.good(&format!("perf capture t {range}")).errors;
+    assert!(captured.contains("captured 4 records"), "{captured}");
+    assert_eq!(sorted(&market.sql("SELECT v FROM t", &range).out), "ABCD");
+    let counted = market.sql("SELECT count(*) AS n FROM t", &range);
+    assert_eq!(counted.out, "{\"n\":4}\n", "{counted:?}");
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("day.parquet");
+    let export = format!("sql --format parquet -o {} {range}", file.display());
+    let exported = market.good(&format!("{export} SELECT\tv\tFROM\tt")).errors;
+    assert!(exported.contains("4 rows from 4 records"), "{exported}");
+    assert_eq!(read(&format!("t {range} -g g")), "ABCD");
+
+    // Only the user's choice reads less.
+    assert_eq!(read(&format!("t {range} --margin 1h")), "A");
+    assert_eq!(read(&format!("t {range} --margin 2d")), "ABCD");
+    // The search adds no record from before an offset.
+    let until = format!("timestamp:{}", market.open_ms - DAY_MINUTES * MINUTE_MS);
+    assert_eq!(read(&format!("t -p 0 --from 1202 --until {until}")), "C");
+}
+
+#[test]
+fn records_are_printed_before_the_search_meets_an_open_transaction() {
     let market = Market::new();
     market.good("topic create t -p 1");
-    let mut ticks = vec![(0, 70 * MINUTE_MS, "later"); 1_002];
-    (ticks[0], ticks[1_001]) = ((0, 0, "A"), (0, 1, "B"));
+    let ticks = [(0, 0, r#"{"v":"A"}"#), (0, 110 * MINUTE_MS, r#"{"v":"x"}"#)];
     market.write("t", &ticks);
-    let line = format!("topic consume t -f %v {}", market.minutes(0, 5));
-    assert_eq!(market.good(&line).out, "A");
-    assert_eq!(market.good(&format!("{line} --margin 2h")).out, "AB");
-    market.refuses("topic consume t --margin 2h", "does not end at a time");
-    let reversed = format!("topic consume t {}", market.minutes(5, 0));
-    market.refuses(&reversed, "before its start");
+    let mut client = client(market.address());
+    let mut writer = client
+        .transactional_producer("x", Duration::from_mins(5), ProducerConfig::default())
+        .unwrap();
+    writer.begin().unwrap();
+    let partition = TopicPartition::new("t", 0);
+    writer.send(&partition, None, br#"{"v":"B"}"#).unwrap();
+    writer.flush().unwrap();
+    let consume = |range: &str| {
+        let line = format!("topic consume t {range}");
+        run(market.address(), &line.split(' ').collect::<Vec<_>>(), b"")
+    };
+    let readers: [&dyn Fn(&str) -> CommandOutput; 2] =
+        [&consume, &|range| market.sql("SELECT v FROM t", range)];
+    // The open record is of minute 60.
+    let range = market.minutes(0, 100);
+    for read in readers {
+        let ran = read(&market.minutes(0, 5));
+        assert!(ran.code == Some(0) && sorted(&ran.out) == "A", "{ran:?}");
+        let ran = read(&range);
+        assert!(ran.code == Some(1) && sorted(&ran.out) == "A", "{ran:?}");
+        assert!(ran.errors.contains("an open transaction"), "{ran:?}");
+    }
+    writer.commit().unwrap();
+    for read in readers {
+        eventually("the commit shows", || sorted(&read(&range).out) == "AB");
+    }
+}
+
+#[test]
+fn each_reader_refuses_the_same_flags_in_the_same_words() {
+    let market = Market::new();
+    for verb in [
+        "topic consume t",
+        "topic replay t --into copy",
+        "perf capture t",
+        "sql SELECT\t1",
+    ] {
+        market.refuses(
+            &format!("{verb} --from 2026-12-18T10:30+0200 --until 2026-12-17"),
+            "it ends at 2026-12-17, before its start at 2026-12-18T10:30+0200; swap the two",
+        );
+        let line = format!("{verb} --from -1h --until -2h");
+        market.refuses(&line, "it ends at -2h, before its start at -1h");
+        market.refuses(&format!("{verb} --margin 2h"), "does not end at a time");
+    }
 }
 
 #[test]

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgValue, FromArgs};
 use serde::Serialize;
+use streambus_client::blocking::Client;
 use streambus_operations::position::Position;
 use streambus_operations::range::RecordRange;
 use streambus_sql::{Plan, split_statements};
@@ -13,8 +14,9 @@ use streambus_streams::select::{Extent, Select};
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::output::{self, count, plain};
+use streambus_terminal::range::{PositionFlag, RangeFlags};
 
-use super::excerpt::excerpt;
+use super::excerpt::{ExcerptSearch, stopped_early};
 use super::export::{ExportJob, Target};
 use super::prompt::{Keystrokes, Prompt};
 use super::rows::RowTable;
@@ -48,12 +50,12 @@ pub struct SqlCommand {
     /// (before now), 2026-12-18 or 2026-12-18T10:30 (UTC, or with a zone such as +0200), or another
     /// position of `topic consume`
     #[argh(option)]
-    from: Option<Position>,
+    from: Option<PositionFlag>,
     /// stop before this position in each partition, or at its current end; written as --from
     #[argh(option)]
-    until: Option<Position>,
-    /// with a time in --until, look for late records until the timestamps stay this far past it
-    /// (default: 1h)
+    until: Option<PositionFlag>,
+    /// with a time in --until, read less: stop looking for late records when the timestamps stay
+    /// this far past it, such as 1h (default: search to the end)
     #[argh(option)]
     margin: Option<Age>,
     /// read the rest if records of the range are deleted
@@ -143,10 +145,8 @@ impl SqlCommand {
 
     fn check_flags(&self) -> Result<(), CliError> {
         let is_parquet = self.format == RowFormat::Parquet;
-        let refusal = if self.from == Some(Position::Latest) && !self.follow {
+        let refusal = if self.from == Some(PositionFlag::END) && !self.follow {
             "--from end needs --follow"
-        } else if self.follow && self.until.is_some() {
-            "give only one of --until and --follow"
         } else if self.follow && is_parquet {
             "--follow is refused with --format parquet: a file needs an end"
         } else if self.output.is_some() && !is_parquet {
@@ -159,11 +159,26 @@ impl SqlCommand {
 
     /// `None` if the flags cut no topic. A time before now counts from this call.
     fn range(&self) -> Result<Option<RecordRange>, CliError> {
-        let from = self.from.as_ref().unwrap_or(&Position::Earliest);
-        let margin = self.margin.map(Age::duration);
-        let range = RecordRange::new(from, self.until.as_ref(), margin, self.allow_deleted)?;
-        let is_cut = self.until.is_some() || !matches!(from, Position::Earliest | Position::Latest);
-        Ok(is_cut.then_some(range))
+        let start = PositionFlag::START;
+        let flags = RangeFlags {
+            from: self.from.as_ref().unwrap_or(&start),
+            until: self.until.as_ref(),
+            margin: self.margin.map(Age::duration),
+            allows_deleted: self.allow_deleted,
+            follows: self.follow,
+        };
+        let range = flags.range()?;
+        let has_start = !matches!(range.from, Position::Earliest | Position::Latest);
+        Ok((has_start || range.until.is_some()).then_some(range))
+    }
+
+    fn begin_search(
+        &self,
+        client: &mut Client,
+        plan: &Plan,
+    ) -> Result<Option<ExcerptSearch>, CliError> {
+        let begin = |range| ExcerptSearch::begin(client, plan, range);
+        self.range()?.map(begin).transpose()
     }
 
     fn state_bytes_max(&self) -> usize {
@@ -180,7 +195,9 @@ impl SqlCommand {
         // The search for the range may take long. A signal ends it at once, and must find no draft.
         drop(Target::open(self.output.as_deref())?);
         let mut asker = connect(&self.bootstrap)?;
-        let excerpt = excerpt(&mut asker, &plan, self.range()?)?;
+        let search = self.begin_search(&mut asker, &plan)?;
+        let excerpt = search.map(|mut it| it.whole(&mut asker, &AtomicBool::new(false)));
+        let excerpt = excerpt.transpose()?;
         let stop = stop_flag().map_err(CliError::Signals)?;
         let target = Target::open(self.output.as_deref())?;
         let job = ExportJob {
@@ -263,14 +280,22 @@ impl SqlCommand {
         if self.explain {
             return self.explain(&plan);
         }
-        let extent = match (follows, &self.from) {
+        let extent = match (follows, self.from.as_ref().map(|it| &it.position)) {
             (false, _) => Extent::Stored,
             (true, None | Some(Position::Latest)) => Extent::Tail,
             (true, Some(_)) => Extent::StoredAndTail,
         };
         let mut reader = connect(&self.bootstrap)?;
         let mut asker = connect(&self.bootstrap)?;
-        let excerpt = excerpt(&mut asker, &plan, self.range()?)?;
+        let mut search = self.begin_search(&mut asker, &plan)?;
+        let excerpt = match &mut search {
+            // Windows and joins would hold their rows while a partition waits for the search.
+            Some(it) if plan.is_stateful() || plan.is_describe() => {
+                Some(it.whole(&mut asker, stop)?)
+            }
+            Some(it) => Some(it.known()?),
+            None => None,
+        };
         let limit = self.state_bytes_max();
         let mut select = Select::new(&mut asker, text, extent, excerpt.as_ref(), limit)?;
         if follows && !plan.topics().is_empty() {
@@ -282,7 +307,7 @@ impl SqlCommand {
         let mut total = 0;
         let mut quiet_since = Some(Instant::now());
         let mut rejected = 0;
-        let ran = select.run(&mut reader, &mut asker, &mut |select, rows| {
+        let mut take = |select: &Select, rows: Vec<String>| {
             if !rows.is_empty() {
                 printed = output::print(&match self.format {
                     RowFormat::Json => rows.join("\n") + "\n",
@@ -305,14 +330,18 @@ impl SqlCommand {
                 rejected += 1;
             }
             matches!(printed, Ok(true)) && !stop.load(Ordering::Relaxed)
-        });
+        };
+        let ran = match search {
+            Some(it) => it.run(&mut select, &mut reader, &mut asker, stop, &mut take),
+            None => select
+                .run(&mut reader, &mut asker, &mut take)
+                .map_err(CliError::from),
+        };
         warn(&select);
         let has_ended = ran?;
         let has_reader = printed.map_err(CliError::Output)?;
         if !has_ended && has_reader && !follows {
-            return Err(CliError::Refused(
-                "stopped before the end; rows are missing".to_owned(),
-            ));
+            return Err(stopped_early());
         }
         self.conclude(&select, total)
     }

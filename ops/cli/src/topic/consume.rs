@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::io::{BufWriter, IsTerminal, Write, stdout};
 use std::path::PathBuf;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
@@ -14,13 +15,14 @@ use streambus_client::gathered::Gap;
 use streambus_client::partition::TopicPartition;
 use streambus_client::share::Acknowledgement;
 use streambus_operations::position::Position;
-use streambus_operations::range::RecordRange;
+use streambus_operations::range::{LateSearch, RecordRange};
 use streambus_operations::tiers::unreadable;
 use streambus_operations::time::ago;
 use streambus_operations::topics;
 use streambus_proto::ids::Offset;
 use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::progress::Progress;
+use streambus_terminal::range::{PositionFlag, RangeFlags, search_all, search_next};
 
 use super::codecs::{RecordDecoder, subject_prefix};
 use super::consume_group::Membership;
@@ -30,7 +32,7 @@ use super::layout::Layout;
 use super::outages::{Outages, explain_denial, note_open_transactions, note_truncations};
 use super::printer::Printer;
 use super::separator::Separator;
-use super::span::{Span, chosen_partitions, in_file, offsets_at};
+use super::span::{Span, chosen_partitions, in_file, note_deletions, offsets_at, untils_at};
 use crate::connect::{BRIEF_PATIENCE, connect};
 use crate::registry::RegistryClient;
 use crate::time::Age;
@@ -60,9 +62,9 @@ pub(super) struct Consume {
     from: Span,
     /// stop before this position in each partition, or at its current end; written as --from
     #[argh(option)]
-    until: Option<Position>,
-    /// with a time in --until, look for late records until the timestamps stay this far past it
-    /// (default: 1h)
+    until: Option<PositionFlag>,
+    /// with a time in --until, read less: stop looking for late records when the timestamps stay
+    /// this far past it, such as 1h (default: search to the end)
     #[argh(option)]
     margin: Option<Age>,
     /// read the rest if records of the range are deleted
@@ -136,6 +138,15 @@ fn isolation(text: &str) -> Result<Isolation, String> {
 
 type Starts = Vec<(TopicPartition, Start)>;
 
+/// What [`Consume::bounds`] has found out about some partitions.
+struct ReadPlan {
+    starts: Starts,
+    /// The partitions whose leaders do not answer.
+    absent: Vec<Gap>,
+    /// Finds the records of the range behind the printer's ends. `None` if the output has no end.
+    search: Option<LateSearch>,
+}
+
 impl Consume {
     fn check_flags(&self) -> Result<(), CliError> {
         if self.group.is_some() && !self.partition.is_empty() {
@@ -148,8 +159,7 @@ impl Consume {
                 "--key-separator is refused: in a pattern, %k prints the key".to_owned(),
             ));
         }
-        let ends = [self.until.is_some(), self.from.until.is_some(), self.follow];
-        if ends.into_iter().filter(|is_given| *is_given).count() > 1 {
+        if self.from.until.is_some() && (self.until.is_some() || self.follow) {
             return Err(CliError::Refused(
                 "give only one of --until, --follow and a range in --from".to_owned(),
             ));
@@ -210,8 +220,7 @@ impl Consume {
 
     fn print(&self) -> Result<(), CliError> {
         self.check_flags()?;
-        let margin = self.margin.map(Age::duration);
-        let range = &RecordRange::new(&self.from.first, self.until(), margin, self.allow_deleted)?;
+        let range = &self.range_flags().range()?;
         let share = self.share_membership()?;
         let buffer_bytes = share.as_ref().map_or(OUTPUT_BYTES, |_| SPOOL_BYTES);
         let client = &mut connect(&self.bootstrap)?;
@@ -252,7 +261,8 @@ impl Consume {
             (_, Some(share)) => share.read(client, &names, &mut printer, &progress)?,
             (Some(group), None) => {
                 let ends = &mut printer.ends;
-                let (starts, mut gaps) = self.bounds(client, range, &partitions, ends)?;
+                let plan = progress.suspend(|| self.bounds(client, range, &partitions, ends))?;
+                let mut gaps = plan.absent;
                 // The group would commit a wrong start for a partition that returns.
                 if self.from != Span::ALL || self.until.is_some() {
                     gaps::check(&gaps)?;
@@ -263,7 +273,7 @@ impl Consume {
                     topics: &names,
                     views,
                     config: self.config(),
-                    starts,
+                    starts: plan.starts,
                     is_open_ended: self.is_open_ended(),
                 };
                 gaps.extend(membership.read(client, &mut printer, &progress)?);
@@ -357,24 +367,71 @@ impl Consume {
         printer: &mut Printer<'_, impl Write>,
         progress: &Progress,
     ) -> Result<Vec<Gap>, CliError> {
-        let mut late = partitions.to_vec();
+        let mut waiting = partitions.to_vec();
         let mut gaps = Vec::new();
         if !self.is_open_ended() {
-            let (starts, absent) = client.with_patience(BRIEF_PATIENCE, |it| {
+            let plan = client.with_patience(BRIEF_PATIENCE, |it| {
                 self.bounds(it, range, partitions, &mut printer.ends)
             })?;
-            gaps = self.read(client, starts, printer, progress)?;
-            late = absent.iter().flat_map(Gap::partitions).cloned().collect();
+            waiting = plan
+                .absent
+                .iter()
+                .flat_map(Gap::partitions)
+                .cloned()
+                .collect();
+            gaps = self.read(client, plan.starts, printer, progress)?;
+            self.read_late(client, range, plan.search, &mut gaps, printer, progress)?;
         }
-        if !late.is_empty() && !printer.is_done() {
-            let (starts, absent) = self.bounds(client, range, &late, &mut printer.ends)?;
-            for gap in absent.iter().filter(|_| self.is_open_ended()) {
+        if !waiting.is_empty() && !printer.is_done() {
+            let plan = self.bounds(client, range, &waiting, &mut printer.ends)?;
+            for gap in plan.absent.iter().filter(|_| self.is_open_ended()) {
                 progress.say(&format!("left out: {gap}"));
             }
-            gaps.extend(absent);
-            gaps.extend(self.read(client, starts, printer, progress)?);
+            gaps.extend(plan.absent);
+            gaps.extend(self.read(client, plan.starts, printer, progress)?);
+            self.read_late(client, range, plan.search, &mut gaps, printer, progress)?;
         }
         Ok(gaps)
+    }
+
+    /// Prints late records as the search finds them. `gaps` has the partitions that are lost.
+    fn read_late(
+        &self,
+        client: &mut Client,
+        range: &RecordRange,
+        search: Option<LateSearch>,
+        gaps: &mut Vec<Gap>,
+        printer: &mut Printer<'_, impl Write>,
+        progress: &Progress,
+    ) -> Result<(), CliError> {
+        let Some(mut search) = search else {
+            return Ok(());
+        };
+        while !search.is_over() && !printer.is_done() {
+            for lost in gaps.iter().flat_map(Gap::partitions) {
+                search.leave_out(lost);
+            }
+            progress.suspend(|| search_next(client, &mut search, &AtomicBool::new(false)))?;
+            note_deletions(&range.check_ends(&search)?);
+            let mut found = search.take_found();
+            found.retain(|_, offsets| !offsets.is_empty());
+            if found.is_empty() {
+                continue;
+            }
+            let partitions: Vec<_> = found.keys().cloned().collect();
+            let stable = client.end_offsets(&partitions, self.isolation()).whole()?;
+            let mut starts = Starts::new();
+            for (one, offsets) in found {
+                if stable[&one] < offsets.end {
+                    range.check_held_back(&one, offsets.start, stable[&one]..offsets.end)?;
+                }
+                printer.ends.insert(one.clone(), offsets.end);
+                starts.push((one, Start::Offset(offsets.start)));
+            }
+            printer.skips = search.skips();
+            gaps.extend(self.read(client, starts, printer, progress)?);
+        }
+        Ok(())
     }
 
     /// Returns the partitions that have lost their leaders meanwhile, or cannot be read.
@@ -458,28 +515,37 @@ impl Consume {
         }
     }
 
-    fn until(&self) -> Option<&Position> {
+    fn range_flags(&self) -> RangeFlags<'_> {
+        RangeFlags {
+            from: &self.from.first,
+            until: self.until(),
+            margin: self.margin.map(Age::duration),
+            allows_deleted: self.allow_deleted,
+            follows: self.follow,
+        }
+    }
+
+    fn until(&self) -> Option<&PositionFlag> {
         self.until.as_ref().or(self.from.until.as_ref())
     }
 
     /// Whether to continue with records that arrive later.
     fn is_open_ended(&self) -> bool {
         self.until().is_none()
-            && (self.follow || self.count.is_some() || self.from.first == Position::Latest)
+            && (self.follow || self.count.is_some() || self.from.first == PositionFlag::END)
     }
 
-    /// Where the partitions begin, and those whose leaders do not answer. It adds to `ends`, unless
-    /// later records are included.
+    /// Finds where the partitions begin. It adds to `ends`, unless later records are included.
     fn bounds(
         &self,
         client: &mut Client,
         range: &RecordRange,
         partitions: &[TopicPartition],
         ends: &mut Offsets,
-    ) -> Result<(Starts, Vec<Gap>), CliError> {
+    ) -> Result<ReadPlan, CliError> {
         // A command that follows needs no ends, and can begin while a partition has no leader.
         let needs_ends = matches!(
-            self.from.first,
+            range.from,
             Position::Offset(_) | Position::BeforeEnd(_) | Position::File(_)
         );
         if self.is_open_ended() && self.isolation() == Isolation::ReadCommitted {
@@ -498,7 +564,11 @@ impl Consume {
                 self.check_deleted(client, range, logs.partial().0)?;
             }
             let starts = starts(&range.from, partitions, &LogRanges::new(), true)?;
-            return Ok((starts, Vec::new()));
+            return Ok(ReadPlan {
+                starts,
+                absent: Vec::new(),
+                search: None,
+            });
         }
         let (ranges, mut gaps) = client
             .log_ranges(partitions, Isolation::ReadUncommitted)
@@ -510,10 +580,41 @@ impl Consume {
         let are_all = gaps.is_empty() && ends.is_empty();
         let starts = starts(&range.from, &led, &ranges, are_all)?;
         self.check_deleted(client, range, ranges.clone())?;
+        let mut search = None;
         if !self.is_open_ended() {
-            ends.extend(self.ends(client, range, &ranges)?);
+            let begun = self.begin_search(client, range, ranges, &starts)?;
+            ends.extend(self.ends(client, range, &begun)?);
+            search = Some(begun);
         }
-        Ok((starts, gaps))
+        Ok(ReadPlan {
+            starts,
+            absent: gaps,
+            search,
+        })
+    }
+
+    fn begin_search(
+        &self,
+        client: &mut Client,
+        range: &RecordRange,
+        logs: LogRanges,
+        starts: &Starts,
+    ) -> Result<LateSearch, CliError> {
+        let led: Vec<_> = logs.keys().cloned().collect();
+        let untils = untils_at(client, &led, range)?;
+        if self.group.is_some() {
+            // A group commits what it prints, so it needs the ends first. It may begin anywhere.
+            let mut search = LateSearch::new(range, logs, &Offsets::new(), &untils);
+            search_all(client, &mut search)?;
+            return Ok(search);
+        }
+        let offsets = starts.iter().filter_map(|(one, start)| match start {
+            Start::Offset(offset) => Some((one.clone(), *offset)),
+            Start::Latest => Some((one.clone(), logs[one].end)),
+            Start::Earliest | Start::Timestamp(_) => None,
+        });
+        let offsets: Offsets = offsets.collect();
+        Ok(LateSearch::new(range, logs, &offsets, &untils))
     }
 
     /// Fails if the range begins among deleted records, unless that is allowed.
@@ -537,23 +638,19 @@ impl Consume {
         }
         let shortened: Vec<_> = logs.keys().cloned().collect();
         let starts = offsets_at(client, &shortened, &range.from, "--from")?;
-        for deletion in range.check_starts(client, &logs, &starts)? {
-            eprintln!("note: {deletion}");
-        }
+        note_deletions(&range.check_starts(client, &logs, &starts)?);
         Ok(())
     }
 
-    /// Where the output ends in each partition.
+    /// Where the output ends in each partition, as far as the search has come.
     fn ends(
         &self,
         client: &mut Client,
         range: &RecordRange,
-        logs: &LogRanges,
+        search: &LateSearch,
     ) -> Result<Offsets, CliError> {
-        let led: Vec<_> = logs.keys().cloned().collect();
-        let untils = range.until.as_ref();
-        let untils = untils.map(|at| offsets_at(client, &led, at, "--until"));
-        let mut ends = range.ends(client, logs, &untils.transpose()?.unwrap_or_default())?;
+        let mut ends = search.ends();
+        let led: Vec<_> = ends.keys().cloned().collect();
         // A group that has read the records before their deletion lacks nothing.
         let has_begun = match &self.group {
             Some(group) if range.has_fixed_end() => {
@@ -563,9 +660,7 @@ impl Consume {
             _ => false,
         };
         if !has_begun {
-            for deletion in range.check_ends(logs, &ends)? {
-                eprintln!("note: {deletion}");
-            }
+            note_deletions(&range.check_ends(search)?);
         }
         if self.isolation() == Isolation::ReadCommitted {
             // The reading finds out about a leader that has gone since.

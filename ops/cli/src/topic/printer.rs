@@ -5,7 +5,7 @@ use std::io::{self, Write};
 
 use streambus_client::blocking::Offsets;
 use streambus_client::partition::TopicPartition;
-use streambus_operations::range::TimeFilter;
+use streambus_operations::range::{Skips, TimeFilter};
 use streambus_operations::record_json::{DecodedRecord, write_line};
 use streambus_proto::ids::Offset;
 use streambus_proto::records::Record;
@@ -25,6 +25,7 @@ pub(super) struct Printer<'c, W> {
     /// Records from these offsets on are not printed. Absent if the output has no end.
     pub(super) ends: BTreeMap<TopicPartition, Offset>,
     pub(super) times: TimeFilter,
+    pub(super) skips: Skips,
     /// Records with other keys are not printed.
     pub(super) keys: Option<BTreeSet<Vec<u8>>>,
     pub(super) printed: u64,
@@ -48,6 +49,7 @@ impl<'c, W: Write> Printer<'c, W> {
             left: None,
             ends: Offsets::new(),
             times: TimeFilter::default(),
+            skips: Skips::default(),
             keys: None,
             printed: 0,
             printed_to: Offsets::new(),
@@ -70,7 +72,9 @@ impl<'c, W: Write> Printer<'c, W> {
             .keys
             .as_ref()
             .is_some_and(|keys| !record.key.is_some_and(|key| keys.contains(key)));
-        if self.is_done() || beyond || !self.times.takes(record.timestamp) || has_other_key {
+        let has_other_time =
+            !self.times.takes(record.timestamp) || self.skips.hides(partition, record);
+        if self.is_done() || beyond || has_other_time || has_other_key {
             if !self.withheld.contains(partition) {
                 self.withheld.insert(partition.clone());
             }

@@ -24,11 +24,12 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::{count, plain, print};
 use streambus_terminal::profile::{HttpProfile, Profile};
 use streambus_terminal::progress::Progress;
+use streambus_terminal::range::{PositionFlag, RangeFlags, search_all};
 use streambus_terminal::{Format, interrupt, profile};
 
 use super::delivery::Delivery;
 use super::produce::TIMEOUT_SECONDS;
-use super::span::offsets_at;
+use super::span::bounds_at;
 use crate::connect::{connect, connect_other};
 use crate::registry::RegistryClient;
 use crate::time::{Age, seconds};
@@ -57,13 +58,13 @@ pub(super) struct Replay {
     into: Option<String>,
     /// where to begin: start (the default), an offset, -5 (before the end), -1h30m (before now),
     /// 2026-12-18T14:30 (UTC, or with a zone such as +0200), or from-file:PATH
-    #[argh(option, short = 'o', default = "Position::Earliest")]
-    from: Position,
+    #[argh(option, short = 'o', default = "PositionFlag::START")]
+    from: PositionFlag,
     /// stop before this position in each partition; written as --from (default: the current end)
     #[argh(option)]
-    until: Option<Position>,
-    /// with a time in --until, look for late records until the timestamps stay this far past it
-    /// (default: 1h)
+    until: Option<PositionFlag>,
+    /// with a time in --until, read less: stop looking for late records when the timestamps stay
+    /// this far past it, such as 1h (default: search to the end)
     #[argh(option)]
     margin: Option<Age>,
     /// read the rest if records of the range are deleted
@@ -166,7 +167,7 @@ impl Replay {
             "--former-ends is refused: it needs --resume"
         } else if self.target_registry.is_some() && !self.is_elsewhere() {
             "--target-registry is refused: it needs --target or --target-profile"
-        } else if self.resume && matches!(self.from, Position::Ago(_)) {
+        } else if self.resume && matches!(self.from.position, Position::Ago(_)) {
             "--resume is refused: --from has moved with the clock; give the one that the first run \
              has printed"
         } else {
@@ -179,10 +180,19 @@ impl Replay {
         self.target.is_some() || self.target_profile.is_some()
     }
 
+    fn range_flags(&self) -> RangeFlags<'_> {
+        RangeFlags {
+            from: &self.from,
+            until: self.until.as_ref(),
+            margin: self.margin.map(Age::duration),
+            allows_deleted: self.allow_deleted,
+            follows: false,
+        }
+    }
+
     pub(super) fn run(&self) -> Result<(), CliError> {
         self.check_flags()?;
-        let margin = self.margin.map(Age::duration);
-        let range = RecordRange::new(&self.from, self.until.as_ref(), margin, self.allow_deleted)?;
+        let range = self.range_flags().range()?;
         let mut reader = connect(&self.bootstrap)?;
         let mut writer = self.connect_target()?;
         let names = [std::slice::from_ref(&self.name), &self.more].concat();
@@ -258,11 +268,11 @@ impl Replay {
         };
         flags.extend(former.map(|ends| format!("--former-ends={}", ends.text())));
         let times = range.times();
-        for (name, position, time_ms) in [
+        for (name, flag, time_ms) in [
             ("from", Some(&self.from), times.from_ms),
             ("until", self.until.as_ref(), times.until_ms),
         ] {
-            if let (Some(Position::Ago(_)), Some(ms)) = (position, time_ms) {
+            if let (Some(Position::Ago(_)), Some(ms)) = (flag.map(|it| &it.position), time_ms) {
                 flags.push(format!("--{name}=timestamp:{ms}"));
             }
         }
@@ -330,11 +340,8 @@ impl Replay {
     ) -> Result<Recording, CliError> {
         let header = TimeHeader::new(self.time_header.as_deref(), self.time_unit)?;
         let all: Vec<_> = sources.iter().flat_map(partitions::all).collect();
-        let starts = offsets_at(client, &all, &range.from, "--from")?;
-        let until = range.until.as_ref();
-        let untils = until.map(|at| offsets_at(client, &all, at, "--until"));
-        let untils = untils.transpose()?.unwrap_or_default();
-        let mut recording = Recording::new(client, range, starts, &untils, header)?;
+        let (starts, untils) = bounds_at(client, &all, range)?;
+        let mut recording = Recording::new(client, range, starts, &untils, header, search_all)?;
         recording.patience = Duration::from_secs(self.timeout.max(1));
         Ok(recording)
     }

@@ -7,20 +7,21 @@ use streambus_client::partition::TopicPartition;
 use streambus_client::router::Topic;
 use streambus_operations::partitions;
 use streambus_operations::position::{InvalidPosition, Position};
-use streambus_operations::range;
+use streambus_operations::range::{self, Deletion, RecordRange};
+use streambus_terminal::range::PositionFlag;
 
 use crate::{CliError, offsets_file};
 
 /// A position, or two with a colon between them, as rpk writes a range.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Span {
-    pub(super) first: Position,
-    pub(super) until: Option<Position>,
+    pub(super) first: PositionFlag,
+    pub(super) until: Option<PositionFlag>,
 }
 
 impl Span {
     pub(super) const ALL: Span = Span {
-        first: Position::Earliest,
+        first: PositionFlag::START,
         until: None,
     };
 }
@@ -35,14 +36,14 @@ impl FromStr for Span {
             let side = |side: &str, open| match side {
                 "" => Some(open),
                 _ => side
-                    .parse()
+                    .parse::<PositionFlag>()
                     .ok()
-                    .filter(|it| !matches!(it, Position::Time(_))),
+                    .filter(|it| !matches!(it.position, Position::Time(_))),
             };
             let range = text.split_once(':').and_then(|(first, until)| {
                 Some(Span {
-                    first: side(first, Position::Earliest)?,
-                    until: Some(side(until, Position::Latest)?),
+                    first: side(first, PositionFlag::START)?,
+                    until: Some(side(until, PositionFlag::END)?),
                 })
             });
             range.ok_or(why)
@@ -64,7 +65,7 @@ pub(super) fn chosen_partitions(
 }
 
 /// The offset of each partition at the position of this flag. A number may be outside of it.
-pub(crate) fn offsets_at(
+pub(super) fn offsets_at(
     client: &mut Client,
     chosen: &[TopicPartition],
     position: &Position,
@@ -76,6 +77,35 @@ pub(crate) fn offsets_at(
         ))),
         Position::File(path) => in_file(path, chosen),
         _ => Ok(range::offsets_at(client, chosen, position)?),
+    }
+}
+
+/// The offsets at the start of a range, and those at its `until`.
+pub(crate) fn bounds_at(
+    client: &mut Client,
+    chosen: &[TopicPartition],
+    range: &RecordRange,
+) -> Result<(Offsets, Offsets), CliError> {
+    let starts = offsets_at(client, chosen, &range.from, "--from")?;
+    Ok((starts, untils_at(client, chosen, range)?))
+}
+
+/// The offsets at the `until` of a range. Empty if it has none.
+pub(super) fn untils_at(
+    client: &mut Client,
+    chosen: &[TopicPartition],
+    range: &RecordRange,
+) -> Result<Offsets, CliError> {
+    match &range.until {
+        Some(until) => offsets_at(client, chosen, until, "--until"),
+        None => Ok(Offsets::new()),
+    }
+}
+
+/// Names the deletions that `--allow-deleted` has accepted.
+pub(crate) fn note_deletions(deletions: &[Deletion]) {
+    for deletion in deletions {
+        eprintln!("note: {deletion}");
     }
 }
 
@@ -107,7 +137,9 @@ mod tests {
             (":end", Earliest, Some(Latest)),
             ("-9:-2", BeforeEnd(9), Some(BeforeEnd(2))),
         ] {
-            assert_eq!(text.parse(), Ok(Span { first, until }));
+            let span: Span = text.parse().unwrap();
+            assert_eq!(span.first.position, first);
+            assert_eq!(span.until.map(|it| it.position), until);
         }
         for wrong in ["", "1:2:3", "a:5", "2026-12-18T10:99", "2026-12-18:10"] {
             assert!(wrong.parse::<Span>().is_err(), "{wrong}");

@@ -10,7 +10,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use streambus_client::blocking::Client;
 use streambus_operations::position::Position;
-use streambus_operations::range::{self, RecordRange};
+use streambus_operations::range;
 use streambus_operations::recording::{Pace, Recording, TimeHeader, TimeUnit, bytes_of};
 use streambus_operations::{partitions, topics};
 use streambus_proto::records::{BatchView, Codec, Record};
@@ -18,6 +18,7 @@ use streambus_terminal::bootstrap::local_broker;
 use streambus_terminal::output::count;
 use streambus_terminal::profile;
 use streambus_terminal::progress::Progress;
+use streambus_terminal::range::{PositionFlag, RangeFlags, search_all};
 
 use super::Delivery;
 use crate::connect::Endpoint;
@@ -37,13 +38,13 @@ pub(super) struct CaptureVerb {
     topic: String,
     /// where to begin: start (the default), -5000 (before the end), -1h30m (before now), or
     /// 2026-12-18T14:30 (UTC, or with a zone such as +0200)
-    #[argh(option, short = 'o', default = "Position::Earliest")]
-    from: Position,
+    #[argh(option, short = 'o', default = "PositionFlag::START")]
+    from: PositionFlag,
     /// stop before this position; written as --from (default: the current end)
-    #[argh(option, default = "Position::Latest")]
-    until: Position,
-    /// with a time in --until, look for late records until the timestamps stay this far past it
-    /// (default: 1h)
+    #[argh(option, default = "PositionFlag::END")]
+    until: PositionFlag,
+    /// with a time in --until, read less: stop looking for late records when the timestamps stay
+    /// this far past it, such as 1h (default: search to the end)
     #[argh(option, from_str_fn(units::duration))]
     margin: Option<Duration>,
     /// read the rest if records of the range are deleted
@@ -142,8 +143,14 @@ impl CaptureVerb {
     }
 
     fn recording(&self, client: &mut Client) -> Result<Recording, PerfError> {
-        let until = Some(&self.until);
-        let range = RecordRange::new(&self.from, until, self.margin, self.allow_deleted)?;
+        let flags = RangeFlags {
+            from: &self.from,
+            until: Some(&self.until),
+            margin: self.margin,
+            allows_deleted: self.allow_deleted,
+            follows: false,
+        };
+        let range = flags.range()?;
         let header = TimeHeader::new(self.time_header.as_deref(), self.time_unit)?;
         let all = partitions::all(&topics::find(client, &self.topic)?);
         let mut offsets_at = |flag, position: &Position| match position {
@@ -153,8 +160,8 @@ impl CaptureVerb {
             _ => Ok(range::offsets_at(client, &all, position)?),
         };
         let starts = offsets_at("--from", &range.from)?;
-        let untils = offsets_at("--until", range.until.as_ref().unwrap_or(&self.until))?;
-        let recording = Recording::new(client, &range, starts, &untils, header)?;
+        let untils = offsets_at("--until", range.until.as_ref().unwrap_or(&Position::Latest))?;
+        let recording = Recording::new(client, &range, starts, &untils, header, search_all)?;
         match recording.offset_count() {
             ..=RECORDS_MAX => Ok(recording),
             offsets => Err(PerfError::Usage(format!(
