@@ -7,6 +7,7 @@ mod consume;
 mod consume_group;
 mod consume_latest;
 mod consume_share;
+mod consume_starts;
 mod delivery;
 mod describe;
 mod hold;
