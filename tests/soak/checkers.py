@@ -1,10 +1,11 @@
 """What must hold, without clients or clocks. test_checkers.py shows each checker fail."""
 
+import itertools
 import re
 import statistics
-from collections.abc import Callable, Mapping, Sequence
+from collections.abc import Callable, Iterable, Mapping, Sequence
 
-from records import PARTITIONS, Stream
+from records import PARTITIONS, Stream, key_of, latest_before
 
 # Retention has begun, and the memtables, caches and log files are full.
 WARM_UP_S = 360
@@ -29,7 +30,7 @@ def require(holds: object, otherwise: str) -> None:
 def check_record(stream: Stream, partition: int, number: int, found: tuple[object, object, int]) -> None:
     """`found` has the key, the value and the timestamp."""
     require(0 <= number < stream.sent, f"partition {partition} has record {number}, which nobody has committed")
-    expected = stream.key(number), stream.value(partition, number), stream.timestamp_ms(number)
+    expected = key_of(number), stream.value(partition, number), stream.timestamp_ms(number)
     if found != expected:
         raise Violation(f"record {number} of partition {partition} is {found}, not {expected}")
 
@@ -46,6 +47,38 @@ class Order:
         require(all(map(self._may_lack, range(expected, number))),
                 f"partition {partition} lacks records from {expected} to {number - 1}")
         self.next[partition] = number + 1
+
+
+class ViewOrder:
+    """Each partition of a view has exactly the records that match, once and in order.
+
+    `next` has the next record that must come. `may_lack` excuses only records before a partition's first one.
+    """
+
+    def __init__(self, matches: Callable[[int], bool], may_lack: Callable[[int], bool]) -> None:
+        self._matches, self._may_lack = matches, may_lack
+        self._begun: set[int] = set()
+        self.next = [self._first_from(0) for _ in PARTITIONS]
+
+    def _first_from(self, number: int) -> int:
+        return next(filter(self._matches, itertools.count(number)))
+
+    def see(self, partition: int, number: int) -> None:
+        expected = self.next[partition]
+        require(self._matches(number), f"partition {partition} shows record {number}, which does not match")
+        require(number >= expected, f"partition {partition} goes back to record {number}; the next is {expected}")
+        lacking = list(filter(self._matches, range(expected, number)))
+        is_excused = partition not in self._begun and all(map(self._may_lack, lacking))
+        require(not lacking or is_excused, f"partition {partition} lacks the records {lacking[:10]}")
+        self._begun.add(partition)
+        self.next[partition] = self._first_from(number + 1)
+
+
+def check_latest(firsts: Iterable[int], end: int, found: Sequence[int], may_lack: Callable[[int], bool]) -> None:
+    """`found` has the last record below `end` of each key, and no other. `firsts` has the first record of each key."""
+    expected = {latest for first in firsts if (latest := latest_before(first, end)) is not None}
+    is_exact = len(set(found)) == len(found) and set(found) <= expected and all(map(may_lack, expected - set(found)))
+    require(is_exact, f"the latest records below {end} are {sorted(found)}, not {sorted(expected)}")
 
 
 class Coverage:

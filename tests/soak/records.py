@@ -31,6 +31,15 @@ def successor(number: int) -> int:
     return number + 2 * rank(number) * KEYS_PER_RANK
 
 
+def key_of(number: int) -> bytes:
+    return f"{rank(number)}-{number % KEYS_PER_RANK}".encode()
+
+
+def latest_before(first: int, end: int) -> int | None:
+    """The last record below `end` that has the key of `first`, which is the first record with that key."""
+    return max(range(first, end, successor(first) - first), default=None)
+
+
 @dataclasses.dataclass
 class Stream:
     """The records of one topic. Each partition gets `rate` a second, and `sent` so far."""
@@ -50,9 +59,6 @@ class Stream:
 
     def timestamp_ms(self, number: int) -> int:
         return int((self.began + (number + 1) / self.rate) * 1_000)
-
-    def key(self, number: int) -> bytes:
-        return (f"{rank(number)}-{number % KEYS_PER_RANK}" if self.is_compacted else str(number)).encode()
 
     def row(self, partition: int, number: int) -> dict[str, object]:
         pad = hashlib.shake_128(f"{self.topic} {partition} {number}".encode()).hexdigest(self.pad_bytes // 2)

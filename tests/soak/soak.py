@@ -39,7 +39,9 @@ class Soak:
         self._tiers = {"tiering.url": self._store.as_uri(), "tiering.upload_age_ms": 5_000}
         make = BedWithDisks if FAILED_DISK in options.faults else Bed
         settings = SETTINGS | {"node.cores": options.cores, "data.lanes": options.cores}
-        # A release without tiers refuses their settings.
+        # A release without tiers or crash buffers refuses their settings.
+        self._buffers = {"storage.crash_buffer_dir": options.crash_buffers}
+        settings |= {} if options.released else self._buffers
         knows_tiers = "tiering" in subprocess.check_output([first, "config", "show"], text=True)
         east = make(first, self._logs, "east", settings | self._tiers if knows_tiers else settings)
         west = make(first, self._logs, "west", settings, is_empty=True)
@@ -70,6 +72,8 @@ class Soak:
             self._workload.start_tiers()
         if self._options.released:
             self._upgrade()
+        with supervisor.disturbance("the loads with views, local caching and the key index start"):
+            self._workload.start_views()
         levels = Levels(supervisor, self._beds, self._store, self._logs / "samples.csv")
         supervisor.start(Chore("samples", 5, levels.sample), Chore("metrics", 10, levels.scrape))
         faults = self._inject_faults()
@@ -83,6 +87,7 @@ class Soak:
         supervisor.check(time.monotonic())
         verdicts.append(("retention and compaction", *self._workload.judge_removal()))
         verdicts.append(("reads from the store", *self._workload.judge_tiers()))
+        verdicts.append(("crash buffers", *self._workload.judge_buffers()))
         for load in supervisor.loads:
             work = f"{load.progress() * len(PARTITIONS)} records" if load.stream else f"{load.progress()} rounds"
             verdicts.append((load.name, "passed", work))
@@ -98,6 +103,8 @@ class Soak:
             for number in range(3):
                 if step == "second upgrade":
                     self._beds["east"].nodes[number].configure(self._tiers)
+                    for bed in self._beds.values():
+                        bed.nodes[number].configure(self._buffers)
                 with supervisor.disturbance(f"{step} of east-{number} and west-{number}"):
                     for bed in self._beds.values():
                         Fault(supervisor, bed, bed.nodes[number]).switch_to(binary)

@@ -7,7 +7,7 @@ import unittest
 import checkers
 from checkers import Violation
 from load import STALL_S, Load, Supervisor
-from records import REMOVAL_S, Stream, successor
+from records import REMOVAL_S, Stream, key_of, latest_before, successor
 
 
 class Checkers(unittest.TestCase):
@@ -20,7 +20,7 @@ class Checkers(unittest.TestCase):
         stream = Stream("t", 1, 60, sent=2)
 
         def record(number):
-            return stream.key(number), stream.value(0, number), stream.timestamp_ms(number)
+            return key_of(number), stream.value(0, number), stream.timestamp_ms(number)
 
         key, value, timestamp = record(1)
         for wrong in [(1, 1, record(1)), (0, 2, record(2)), (0, -1, record(-1)), (0, 1, (b"x", value, timestamp)),
@@ -31,6 +31,26 @@ class Checkers(unittest.TestCase):
         for wrong in [(0, 0), (0, 1), (0, 3), (2, 1)]:
             self.refuses_only_the_last(checkers.Order().see, [(0, 0), (1, 0), (0, 1), wrong])
 
+    def test_a_view_that_leaks_loses_or_repeats(self):
+        # Records 0 and 3 may have expired before the reader began, but not while it reads.
+        for wrong in [(0, 4), (0, 0), (0, 3), (0, 9), (1, 6), (2, 9)]:
+            order = checkers.ViewOrder(lambda number: number % 3 == 0, lambda number: number <= 3)
+            self.refuses_only_the_last(order.see, [(0, 3), (1, 0), wrong])
+            self.assertEqual(order.next, [6, 3, 0])
+
+    def test_the_latest_record_of_a_key_follows_from_its_first(self):
+        for end in (0, 1, 16, 17, 33, 500):
+            newest = {key_of(number): number for number in range(end)}
+            for first in (0, 5, 16, 53, 112):
+                self.assertEqual(latest_before(first, end), newest.get(key_of(first)), (first, end))
+
+    def test_a_latest_record_that_is_stale_early_absent_foreign_or_doubled(self):
+        def see(*found):
+            checkers.check_latest([0, 16, 112], 70, found, lambda number: number < 20)
+
+        for wrong in [(32, 16), (96, 16), (16,), (64, 16, 65), (64, 16, 112), (64, 64, 16)]:
+            self.refuses_only_the_last(see, [(64, 16), (64,), wrong])
+
     def test_retention_that_is_early_or_late(self):
         stream = Stream("t", 1, 60, began=0, sent=100)
         self.refuses_only_the_last(checkers.Order(lambda number: stream.may_lack(number, 100)).see, [(0, 40), (1, 41)])
@@ -38,7 +58,7 @@ class Checkers(unittest.TestCase):
 
     def test_compaction_may_remove_all_but_the_newest_of_a_key(self):
         stream = Stream("t", 1, 60, is_compacted=True, began=0, sent=1_000)
-        newest = {stream.key(number): number for number in range(1_000)}
+        newest = {key_of(number): number for number in range(1_000)}
         self.assertEqual({n for n in range(1_000) if not stream.may_lack(n, 2_000)}, set(newest.values()))
         self.assertFalse(stream.may_lack(0, 60))
         self.assertEqual([stream.is_overdue(0, successor(0) + REMOVAL_S + s) for s in (60, 62)], [False, True])

@@ -3,6 +3,7 @@
 import json
 import re
 import time
+from collections.abc import Callable
 
 from checkers import Acknowledgements, Coverage, GroupProgress
 from chores import Chore, Chores, expect
@@ -11,10 +12,12 @@ from launcher import TENANT, Bed, User, wait_until
 from load import STALL_S, Supervisor
 from readers import CopyReader, Reader, TotalsReader, scan
 from records import PARTITIONS, SCHEMA, Stream
+from views import PREFIXES, SHOWN_KEYS, ViewReader, ask_latest, has_prefix, has_shown_key
 from writers import Transactor, Writer
 
 DOWNLOADED = re.compile(r"^streambus_tier_downloaded_bytes_total\S* (\S+)", re.MULTILINE)
 LOCAL_RETENTION_S = 20
+BUFFERED = "ticks-local"
 
 
 class Workload:
@@ -37,12 +40,24 @@ class Workload:
         self._supervisor.start(Writer(self._supervisor, user, stream, codec, pause_s=0.2 * self._thin))
         self._streams.append((user, stream))
 
+    def _await_mirror(self, topic: str) -> None:
+        west, line = self._west.operator, f"GET /api/v1/topics/{topic}"
+        wait_until(f"{topic} is mirrored", lambda: west.exchange(line)[0] == 200, every_s=0.5)
+
     def _follow(self, stream: Stream) -> None:
         """Reads a topic of the operator in both clusters."""
-        west, line = self._west.operator, f"GET /api/v1/topics/{stream.topic}"
-        wait_until(f"{stream.topic} is mirrored", lambda: west.exchange(line)[0] == 200, every_s=0.5)
+        self._await_mirror(stream.topic)
         self._supervisor.start(Reader(f"reader of {stream.topic}", self._east.operator, stream),
-                               Reader(f"mirror of {stream.topic}", west, stream))
+                               Reader(f"mirror of {stream.topic}", self._west.operator, stream))
+
+    def _follow_view(self, stream: Stream, setting: str, matches: Callable[[int], bool]) -> str:
+        """Creates a view of a topic of the operator, and reads it in both clusters. Returns its name."""
+        view = f"{stream.topic}-view"
+        self._east.operator.run("topic", "create", view, f"--set=view.of={stream.topic}", f"--set={setting}")
+        self._await_mirror(view)
+        self._supervisor.start(ViewReader(f"reader of {view}", self._east.operator, stream, view, matches),
+                               ViewReader(f"mirror of {view}", self._west.operator, stream, view, matches))
+        return view
 
     def start_services(self, seed: int) -> None:
         """The basic loads, with those of schemas, queries and links."""
@@ -59,7 +74,7 @@ class Workload:
         operator.run("query", "create", "totals", "--commit-interval=1s", "--sql", TotalsReader.SQL)
         tenant.run("query", "create", "copies", "--commit-interval=1s", "--sql", CopyReader.SQL)
         self._west.operator.run("mirror", "create", "dr", "--source-profile", operator.profile(),
-                                "--topics=events,payments,accounts,totals,tick.*")
+                                "--topics=events,payments.*,accounts,totals,tick.*")
 
         events = self._stream("events", 50, pad_bytes=1_000)
         payments = self._stream("payments", 10, schema_id=schema["id"])
@@ -109,6 +124,23 @@ class Workload:
             stream = self._stream(f"ticks-{name}", 10, pad_bytes=1_000)
             self._write(operator, stream, "none")
             self._follow(stream)
+
+    def start_views(self) -> None:
+        """The loads that need cluster version 6: views, `write.caching=local` and the key index."""
+        operator, patiently = self._east.operator, self._supervisor.patiently
+        self._create(operator, BUFFERED, "write.caching=local", "key.index=true")
+        ticks = self._stream(BUFFERED, 10, pad_bytes=400)
+        self._write(operator, ticks, "zstd")
+        self._follow(ticks)
+        view = self._follow_view(ticks, f"view.keys={b','.join(SHOWN_KEYS).decode()}", has_shown_key)
+        payments = next(stream for _, stream in self._streams if stream.topic == "payments")
+        self._follow_view(payments, f"view.key.prefixes={b','.join(PREFIXES).decode()}", has_prefix)
+        self._supervisor.start(Chore("latest", 2, lambda turn: patiently(ask_latest, operator, ticks, view, turn)))
+
+    def judge_buffers(self) -> tuple[str, str]:
+        """A replica without a crash buffer syncs, and proves nothing about `write.caching=local`."""
+        note = self._east.operator.call(f"GET /topics/{BUFFERED}").get("write_caching_note")
+        return ("failed", note) if note else ("passed", f"each replica of {BUFFERED} has one")
 
     def judge_tiers(self) -> tuple[str, str]:
         """The readers prove nothing about the store unless it has served them."""

@@ -10,7 +10,7 @@ from checkers import Order, require
 from clients import Record, config
 from launcher import User
 from load import STALL_S, Load, Supervisor, say
-from records import PARTITIONS, Stream
+from records import PARTITIONS, Stream, key_of
 
 ABORTED = -1
 
@@ -98,7 +98,7 @@ class Transactor(Load):
 
 def send(producer: kafka.Producer, stream: Stream, number: int, label: int) -> None:
     for partition in PARTITIONS:
-        producer.produce(stream.topic, stream.value(partition, number), stream.key(number), partition,
+        producer.produce(stream.topic, stream.value(partition, number), key_of(number), partition,
                          timestamp=stream.timestamp_ms(number), headers={"n": str(label)})
 
 
