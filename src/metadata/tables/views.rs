@@ -52,8 +52,7 @@ pub struct ViewDefinition {
     /// The settings of the filter.
     #[rkyv(with = AsPlain)]
     pub configs: ConfigMap,
-    /// The link that has made the last change, so that the view is its copy. Empty for any other
-    /// view.
+    /// The last link that has created or changed the view, which is its copy. Otherwise empty.
     pub link: String,
 }
 
@@ -176,7 +175,7 @@ impl Decide for CreateView {
             name: self.name.clone(),
             owner: self.owner.clone(),
             configs: alteration::replaced(&self.configs, &RULES)?,
-            link: sending_link(image, base.id, self.is_by_link),
+            link: sending_link(image, base.id, self.is_by_link).unwrap_or_default(),
         };
         check_filter(&definition)?;
         if let Some(id) = tenant {
@@ -263,7 +262,8 @@ impl Decide for AlterView {
             name: before.name.clone(),
             owner: self.owner.as_ref().unwrap_or(&before.owner).clone(),
             configs: alteration::altered(&configs, &alteration, &RULES)?,
-            link: sending_link(image, view.base, self.is_by_link),
+            link: sending_link(image, view.base, self.is_by_link)
+                .unwrap_or_else(|| before.link.clone()),
         };
         check_filter(&after)?;
         let added_bytes = after.bytes().saturating_sub(before.bytes());
@@ -279,11 +279,10 @@ impl Decide for AlterView {
     }
 }
 
-/// The value of [`ViewDefinition::link`] after a command.
-fn sending_link(image: &Image, base: TopicId, is_by_link: bool) -> String {
-    let mirror = image.table::<MirrorTopic>().get(&base);
-    let mirror = mirror.filter(|_| is_by_link);
-    mirror.map_or_else(String::new, |it| it.source.link.clone())
+/// The name of the link that has sent a command about a view of this base.
+fn sending_link(image: &Image, base: TopicId, is_by_link: bool) -> Option<String> {
+    let mirror = image.table::<MirrorTopic>().get(&base)?;
+    is_by_link.then(|| mirror.source.link.clone())
 }
 
 /// Refuses a change that a link would undo, which could bring a revoked key back. A link follows

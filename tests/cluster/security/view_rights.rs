@@ -285,6 +285,7 @@ fn a_running_command_names_the_owner_of_a_view_that_stops() {
         &[
             "sql",
             "--follow",
+            "--from=start",
             "--format=json",
             "SELECT _offset FROM mine",
         ],
