@@ -302,8 +302,10 @@ mod tests {
         until_ms: Some(100),
     };
 
-    /// Each run is a timestamp and a number of records.
-    fn searched(margin_ms: Option<i64>, runs: &[(i64, usize)]) -> PartitionSearch {
+    /// A timestamp, and how many records in a row have it.
+    type Run = (i64, usize);
+
+    fn searched(margin_ms: Option<i64>, runs: &[Run]) -> PartitionSearch {
         let mut search = PartitionSearch::new(TIMES, margin_ms, Offset(0), Offset(0));
         let times = runs.iter().flat_map(|(time, count)| vec![*time; *count]);
         for (offset, timestamp) in (0..).zip(times) {
@@ -315,7 +317,7 @@ mod tests {
     #[test]
     fn only_a_long_run_beyond_a_margin_ends_the_search() {
         // A row has the end with a margin of 10, and the end without one.
-        let table: [(&[(i64, usize)], [i64; 2]); 7] = [
+        let table: [(&[Run], [i64; 2]); 7] = [
             (&[(100, 5)], [0, 0]),
             (&[(100, 5), (49, 1)], [0, 0]),
             (&[(i64::MAX, 1), (99, 2), (100, 1)], [3, 3]),
