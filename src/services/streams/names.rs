@@ -31,6 +31,9 @@ const RECORDS_MIN: usize = 500;
 const FIRST_OFFSETS: i64 = 10_000;
 /// The sample of slow sources ends after this time.
 const SAMPLE_WITHIN: Duration = Duration::from_secs(5);
+/// Even then it reads this many records of a topic before it gives a name up. One wait for a leader
+/// can take all the time, and the first record after it may happen to lack a common field.
+const LATE_RECORDS_MIN: usize = 100;
 
 /// From this plan version on, the first records of a query must have all its names.
 const ALL_NAMES_VERSION: u32 = 4;
@@ -144,10 +147,20 @@ impl NameSample {
         Ok(())
     }
 
-    /// The deadline never leaves a topic without a record.
     fn is_enough(&self) -> bool {
-        self.records >= RECORDS_MIN && !self.sampler.probe.wants_more()
-            || self.records > 0 && Instant::now() >= self.deadline
+        let lacks_name = self.sampler.probe.wants_more();
+        let is_late = Instant::now() >= self.deadline;
+        self.records >= records_needed(lacks_name, is_late)
+    }
+}
+
+/// The number of records after which the sample of a topic ends.
+fn records_needed(lacks_name: bool, is_late: bool) -> usize {
+    match (lacks_name, is_late) {
+        (true, false) => usize::MAX,
+        (true, true) => LATE_RECORDS_MIN,
+        (false, false) => RECORDS_MIN,
+        (false, true) => 1,
     }
 }
 
@@ -228,4 +241,21 @@ pub(crate) async fn check_again(
         (Err(why), None) => format!("{why}; {remedy}, or resume it once a record has the field"),
     };
     Err(RefusalKind::Conflict.because(pause))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::records_needed;
+
+    #[test]
+    fn a_late_sample_gives_no_name_up_after_a_few_records() {
+        for (lacks_name, is_late, needed) in [
+            (true, false, usize::MAX),
+            (true, true, 100),
+            (false, false, 500),
+            (false, true, 1),
+        ] {
+            assert_eq!(records_needed(lacks_name, is_late), needed);
+        }
+    }
 }
