@@ -1,4 +1,4 @@
-//! Markdown files link to files and headings that exist, and name paths that exist.
+//! Markdown files are short, link to files and headings that exist, and name paths that exist.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -12,6 +12,8 @@ const NOT_OURS: [&str; 5] = [".git", ".venv", "__pycache__", "node_modules", "ta
 const SOURCE_ENDS: [&str; 7] = [".c", ".go", ".java", ".md", ".py", ".rs", ".tsv"];
 /// The guides name the modules of the broker without this folder.
 const BROKER: &str = "src/broker";
+/// A longer page has more than one job.
+const PAGE_BYTES_MAX: u64 = 20_000;
 
 /// The paths of all files and folders, relative to the root.
 struct Tree(BTreeSet<String>);
@@ -35,6 +37,13 @@ impl Tree {
             }
             self.0.insert(format!("{prefix}{name}"));
         }
+    }
+
+    fn pages(&self) -> Vec<&String> {
+        let is_page = |path: &&String| Path::new(path).extension().is_some_and(|end| end == "md");
+        let pages: Vec<&String> = self.0.iter().filter(is_page).collect();
+        assert!(pages.iter().any(|page| *page == "ops/manual/README.md"));
+        pages
     }
 
     /// Whether a word of a command or a code span looks like a path of ours, and is none.
@@ -174,11 +183,22 @@ fn links_and_paths_in_markdown_lead_somewhere() {
     // Proves that no page names a file or a heading that has moved.
     let tree = Tree::of_repository();
     let read = |path: &str| fs::read_to_string(root().join(path)).expect("a page is readable");
-    let is_page = |path: &&String| Path::new(path).extension().is_some_and(|end| end == "md");
-    let pages: Vec<&String> = tree.0.iter().filter(is_page).collect();
-    assert!(pages.iter().any(|page| *page == "ops/manual/README.md"));
+    let pages = tree.pages();
     let dead = pages.iter().flat_map(|page| breaches(page, &tree, &read));
     assert_none("mend dead links and paths", &dead.collect::<Vec<_>>());
+}
+
+#[test]
+fn pages_stay_short() {
+    let mut long_pages = Vec::new();
+    for page in Tree::of_repository().pages() {
+        let file = fs::metadata(root().join(page)).expect("a page is readable");
+        if file.len() > PAGE_BYTES_MAX {
+            let bytes = file.len();
+            long_pages.push(format!("{page}: {bytes} bytes, at most {PAGE_BYTES_MAX}"));
+        }
+    }
+    assert_none("split a long page by job", &long_pages);
 }
 
 #[test]
