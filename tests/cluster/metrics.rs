@@ -336,9 +336,6 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
         ("STREAMBUS_STORAGE__SCRUB_BYTES_PER_SECOND", "268435456"),
         ("STREAMBUS_STORAGE__SCRUB_INTERVAL_MS", "1000"),
         ("STREAMBUS_TOPICS__RETENTION_CHECK_INTERVAL_MS", "100"),
-        ("STREAMBUS_LIMITS__IDLE_TIMEOUT_MS", "5000"),
-        ("STREAMBUS_LIMITS__REQUEST_READ_TIMEOUT_MS", "500"),
-        ("STREAMBUS_LIMITS__WRITE_TIMEOUT_MS", "500"),
     ];
     let broker = Broker::start(data, &settings);
     let mut wire = Wire::connect(broker.node);
@@ -356,10 +353,6 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
     ask_in_vain(&mut wire);
     seen.look(&broker);
     delete(&mut wire, &DOOMED);
-    assert_eq!(exchange(broker.node, b"GET / HTTP/1.1\r\n\r\n"), b"");
-    assert_eq!(exchange(broker.node, &[0, 0, 1, 0]), b"", "half a request");
-    assert_eq!(exchange(broker.node, &[]), b"", "idle");
-    let deaf = deaf(&broker);
     let deadline = Instant::now() + PATIENCE;
     while !seen.moved("streambus_mesh_full_total") {
         assert!(Instant::now() < deadline, "the other core always had room");
@@ -375,9 +368,26 @@ fn work(seen: &mut SeriesPeaks, data: &Path) {
             "streambus_scrub_passes_total",
             "streambus_scrubbed_bytes_total",
             "streambus_storage_written_bytes_total{stage=\"rewrite\"}",
-            "streambus_connections_refused_total{reason=\"slow_reader\"}",
         ],
     );
+    broker.kill();
+}
+
+/// Meets each timeout of a connection. These timeouts are so short that a busy machine would also
+/// let good connections meet them, so this broker gets no other work.
+fn time_out(seen: &mut SeriesPeaks, data: &Path) {
+    let settings = [
+        ("STREAMBUS_LIMITS__IDLE_TIMEOUT_MS", "5000"),
+        ("STREAMBUS_LIMITS__REQUEST_READ_TIMEOUT_MS", "500"),
+        ("STREAMBUS_LIMITS__WRITE_TIMEOUT_MS", "500"),
+    ];
+    let broker = Broker::start(data, &settings);
+    assert_eq!(exchange(broker.node, b"GET / HTTP/1.1\r\n\r\n"), b"");
+    assert_eq!(exchange(broker.node, &[0, 0, 1, 0]), b"", "half a request");
+    assert_eq!(exchange(broker.node, &[]), b"", "idle");
+    let deaf = deaf(&broker);
+    let slow_reader = "streambus_connections_refused_total{reason=\"slow_reader\"}";
+    seen.await_moved(&broker, &[slow_reader]);
     drop(deaf);
     broker.kill();
 }
@@ -416,7 +426,7 @@ fn sequenced() -> Vec<u8> {
 
 #[test]
 fn every_figure_is_one_that_something_moves() {
-    // Proves that every metric is written: during the life of three brokers each series of each
+    // Proves that every metric is written: during the life of four brokers each series of each
     // family leaves zero, except those in a short table.
     let home = tempfile::tempdir().unwrap();
     let data = home.path().join("data");
@@ -425,6 +435,8 @@ fn every_figure_is_one_that_something_moves() {
     work(&mut seen, &data);
 
     tear(&data);
+    time_out(&mut seen, &data);
+
     let settings = [
         ("STREAMBUS_LIMITS__CONNECTIONS_PER_IP_MAX", "2"),
         ("STREAMBUS_STORAGE__SCRUB_BYTES_PER_SECOND", "268435456"),

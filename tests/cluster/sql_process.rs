@@ -70,8 +70,9 @@ pub(crate) fn store(http: &Http, name: &str, select: &str) {
     http.expect(201, "POST /queries", &json!({"name": name, "sql": sql}));
 }
 
+/// It has the longest timeout, because a busy machine can keep the SQL process waiting.
 fn select(sql: &str) -> String {
-    format!("GET /sql?sql={}", escaped(sql))
+    format!("GET /sql?timeout_ms=25000&sql={}", escaped(sql))
 }
 
 pub(crate) fn await_answer(http: &Http, line: &str, fits: impl Fn(&Value) -> bool) {
@@ -112,15 +113,14 @@ fn it_starts_at_first_use_within_limits_and_ends_with_the_node() {
 
     let before_kib = figure(node.id(), "status", "VmHWM:");
     let wide = vec!["repeat('x', 8000000)"; 20].join(", ");
-    let refused = http.bare(200, &select(&format!("SELECT {wide}")));
-    assert!(
-        refused["rejections"]
-            .to_string()
-            .contains("the row would exceed"),
-        "{refused}"
-    );
-    let large = http.bare(200, &select("SELECT repeat('x', 8000000) AS x"));
-    assert_eq!(large["rows"][0]["x"].as_str().unwrap().len(), 8_000_000);
+    await_answer(&http, &select(&format!("SELECT {wide}")), |answer| {
+        let rejections = answer["rejections"].to_string();
+        rejections.contains("the row would exceed")
+    });
+    let large = select("SELECT repeat('x', 8000000) AS x");
+    await_answer(&http, &large, |answer| {
+        answer["rows"][0]["x"].as_str().map(str::len) == Some(8_000_000)
+    });
     assert!(figure(node.id(), "status", "VmHWM:").saturating_sub(before_kib) < 7 << 10);
 
     add_topics(&http, &["t"]);

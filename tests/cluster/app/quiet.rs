@@ -43,15 +43,14 @@ impl Topics {
         self.reader.0.block_on(work)
     }
 
-    /// The median of the bytes that `read_one` allocates for a record of `busy`.
+    /// The fewest bytes that `read_one` allocates for a record of `busy`. A heartbeat adds to up to
+    /// three rounds, and on a busy machine most rounds are near one.
     fn bytes_for_a_record(&self, mut read_one: impl AsyncFnMut()) -> u64 {
         let rounds = (0..ROUNDS).map(|number| {
             self.write("busy", number..number + 1);
             measure(|| self.read(read_one())).bytes_total
         });
-        let mut bytes: Vec<u64> = rounds.collect();
-        bytes.sort_unstable();
-        bytes[bytes.len() / 2]
+        rounds.min().unwrap()
     }
 }
 

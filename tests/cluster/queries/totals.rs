@@ -6,6 +6,7 @@ use streambus_harness::site::Site;
 use super::{COUNTED, PROGRAM, words};
 use crate::api::Http;
 use crate::process::eventually;
+use crate::sql_process::await_answer;
 
 /// Stores a query of two stages that reads 4 records of two partitions, writes 1 and rejects 1.
 fn run_query(http: &Http) {
@@ -19,9 +20,12 @@ fn run_query(http: &Http) {
     ];
     http.expect(200, "POST /topics/t/records", &json!({"records": records}));
     http.expect(201, "POST /queries", &json!({"name": "q", "sql": COUNTED}));
-    eventually("the query has done its work", || {
-        totals(&http.get("/queries/q")) == json!(["running", 4, 1, 1, false])
-    });
+    await_totals(http, "q", &json!(["running", 4, 1, 1, false]));
+}
+
+fn await_totals(http: &Http, query: &str, wanted: &Value) {
+    let line = format!("GET /queries/{query}");
+    await_answer(http, &line, |answer| totals(answer) == *wanted);
 }
 
 fn totals(query: &Value) -> Value {
@@ -36,9 +40,7 @@ fn a_paused_query_keeps_its_totals_or_says_that_they_are_unknown() {
     let http = Http::to("http", &broker);
     run_query(&http);
     http.bare(200, "POST /queries/q/pause");
-    eventually("the totals are those before the pause", || {
-        totals(&http.get("/queries/q")) == json!(["paused", 4, 1, 1, false])
-    });
+    await_totals(&http, "q", &json!(["paused", 4, 1, 1, false]));
     http.until("/queries", "/items/0/rejected", &json!(1));
     let text = words(&broker, "query describe q");
     assert!(text.contains("read      4 from t"), "{text}");
@@ -67,7 +69,5 @@ fn the_query_of_a_suspended_tenant_keeps_its_totals() {
     eventually("its tasks end", || {
         super::counter(&super::scrape(broker.admin), running) == 0
     });
-    eventually("the totals are those before the suspension", || {
-        totals(&operator.get("/queries/shop%2Fq")) == json!(["paused", 4, 1, 1, false])
-    });
+    await_totals(&operator, "shop%2Fq", &json!(["paused", 4, 1, 1, false]));
 }
