@@ -106,6 +106,10 @@ mod tests {
         let began = Clocks::read();
         let work = Duration::from_millis(60);
         while Clocks::read().since(began) < work || thread_tick_time() == began.ticked {
+            // Reading a CPU clock lets a busy kernel switch threads. A thread that does nothing
+            // else can so miss every tick.
+            let read_at = Instant::now();
+            while read_at.elapsed() < TICK_MAX {}
             let charged = thread_cpu_time().saturating_sub(began.charged);
             assert!(charged < work * 10, "{charged:?} of work do not count");
         }
