@@ -65,7 +65,9 @@ pub(crate) fn find_max(
         let sent = figure(&run, "produce_records_per_second").unwrap_or(0.0) * run.seconds;
         let shape = plan.workload.records.shape.as_ref();
         let is_early = run.seconds < plan.window.duration.as_secs_f64();
-        if is_early && shape.is_some_and(|shape| sent.round() < shape.records as f64) {
+        // A sender that is late reaches the limit only after the window's end.
+        let is_cut = is_early || run.is_limited;
+        if is_cut && shape.is_some_and(|shape| sent.round() < shape.records as f64) {
             let why = "a trial reached its limit of bytes before the end of the shape; raise \
                        --bytes-max, or free some disk";
             return Err(PerfError::Failed(why.to_owned()));

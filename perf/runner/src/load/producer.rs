@@ -141,6 +141,7 @@ pub(super) fn count_unsent(shared: &Shared, tally: &mut Tally, schedule: &Schedu
     let first = made.max(schedule.due_by(shared.from_ns));
     let end = schedule.due_by(shared.until_ns().saturating_sub(1));
     let now = shared.now_ns();
+    tally.events.limited += u64::from(shared.is_at_limit());
     if now < shared.until_ns() + GRACE_NS {
         // The thread did not give up. A limit or an order ended the window.
         return;

@@ -99,6 +99,9 @@ pub(crate) struct Events {
     pub(crate) retries: u64,
     /// Records of an open loop that were due and never sent.
     pub(crate) unsent: u64,
+    /// Producers of an open loop that the limit of bytes has stopped.
+    #[serde(default)]
+    pub(crate) limited: u64,
     pub(crate) connections_held: u64,
     /// Producers that the broker refused.
     pub(crate) refusals: u64,
@@ -134,6 +137,7 @@ impl Tally {
         self.events.transactions += other.events.transactions;
         self.events.retries += other.events.retries;
         self.events.unsent += other.events.unsent;
+        self.events.limited += other.events.limited;
         self.events.connections_held += other.events.connections_held;
         self.events.refusals += other.events.refusals;
         self.events.in_flight += other.events.in_flight;

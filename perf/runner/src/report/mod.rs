@@ -80,6 +80,9 @@ pub(crate) struct RunResult {
     pub(crate) verified_records: Option<u64>,
     /// The length of the measured window.
     pub(crate) seconds: f64,
+    /// Whether the limit of bytes has stopped an open loop.
+    #[serde(skip)]
+    pub(crate) is_limited: bool,
     pub(crate) headline: &'static str,
     pub(crate) figures: Figures,
     /// Figures divided by what the machine allows.
@@ -147,6 +150,7 @@ impl RunResult {
             void: None,
             verified_records: None,
             seconds: 0.0,
+            is_limited: false,
             headline: plan.scenario.headline,
             figures: Figures::new(),
             shares: BTreeMap::new(),

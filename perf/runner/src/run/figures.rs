@@ -58,6 +58,7 @@ pub(super) fn fill_in(
     add_latencies(result, "connect", &tally.connect);
     add_sender_lateness(result, tally);
     let events = &tally.events;
+    result.is_limited = events.limited > 0;
     let refused_after = seen.last.status.produced.bytes as f64 / 1e6;
     for (name, value) in [
         (
