@@ -186,6 +186,25 @@ fn impatient(request_timeout_ms: u64) -> ClientConfig {
 }
 
 #[test]
+fn a_new_client_may_ask_for_its_first_topic_at_once() {
+    let (listener, address) = listen();
+    let script = move |header: &RequestHeader<'_>, _: &[u8]| match api(header) {
+        ApiKey::ApiVersions => versions(header),
+        _ => metadata(header, &[address], 1, 0),
+    };
+    serve(listener, Box::new(script));
+    let may_ask_at_once = |client: &Client| {
+        let mut router = client.router().clone();
+        router.suspect();
+        router.refresh_due(0)
+    };
+    let mut client = Client::connect(&address.to_string(), ClientConfig::default()).unwrap();
+    assert!(may_ask_at_once(&client));
+    client.metadata(Some(&["t"])).unwrap();
+    assert!(!may_ask_at_once(&client));
+}
+
+#[test]
 fn a_batch_whose_answer_was_lost_is_sent_again_as_it_was() {
     // The broker closes instead of answering: the same bytes come again, and the broker's word
     // that it has them already counts as success.

@@ -482,7 +482,10 @@ impl AsyncClient {
         topics: Option<&[&str]>,
     ) -> Result<(ClusterView, Reply<MetadataRequest<'static>>), ClientError> {
         let request = metadata_request(topics);
-        self.router.asked(self.clock.now_ms());
+        // A question for the brokers alone, as at a connect, must not delay the first for a topic.
+        if topics.is_none_or(|names| !names.is_empty()) {
+            self.router.asked(self.clock.now_ms());
+        }
         // A broken connection is common after a pause, and another broker may do: twice.
         let reply = match self.call(None, &request).await {
             Err(error) if error.ends_connection() => self.call(None, &request).await?,
