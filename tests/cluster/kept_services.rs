@@ -50,6 +50,12 @@ fn conditions_subscriptions_and_services_of_release_0_5_go_on() {
 }
 
 #[test]
+#[ignore = "slow; the stage `promises` of CI runs it"]
+fn views_key_indexes_and_services_of_release_0_6_go_on() {
+    go_on_with_tiers("0.6.0");
+}
+
+#[test]
 #[ignore = "slow"]
 fn two_nodes_of_each_old_release_migrate_through_kills_and_the_third_follows() {
     // The links of these archives call the source's address.
