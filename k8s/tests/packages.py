@@ -63,6 +63,8 @@ class Packages(unittest.TestCase):
         run("sha256sum", "--check", "SHA256SUMS", cwd=root / "packages")
         run("tar", "--extract", "--strip-components=1", "--file", archive, "--directory", root / "packages")
         self.assertEqual(run(root / "packages/streambus", "version"), run(BROKER, "version"))
+        # A start in the unpacked folder would take the settings of a server.
+        self.assertEqual(list((root / "packages").glob("*.toml")), [])
 
         run(*inside, "dpkg", "--install", f"/packages/{Path(package).name}")
         docs = root / "packages/unpacked/usr/share/doc/streambus"
