@@ -29,7 +29,10 @@ pub async fn closed_view_note(client: &mut AsyncClient, topic: &Topic) -> Option
     let value = |setting| settings.as_ref()?.value(setting);
     let why = match value(OWNER) {
         Some(owner) if value(OWNER_DELETED).is_some() => {
-            format!("{owner} was deleted; create that user again, or change {OWNER}")
+            format!(
+                "{owner} was deleted; create that user again, or change {OWNER}; if the user \
+                 exists again, set {OWNER_DELETED}=false"
+            )
         }
         Some(owner) => {
             format!("may not read its base {base}; allow that to {owner}, or change {OWNER}")

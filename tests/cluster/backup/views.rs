@@ -90,8 +90,11 @@ fn a_view_of_a_deleted_owner_stays_stopped_until_it_gets_another() {
     let mut new = Node::start(&site, 1);
     let restored = new.good("backup restore --from b").errors;
     assert!(restored.contains("read their bases: mine;"), "{restored}");
-    let refused = new.refused("topic consume mine");
-    assert!(refused.contains("User:ann was deleted"), "{refused}");
+    for read in ["topic consume mine", "topic replay mine --into copy"] {
+        let refused = new.refused(read);
+        assert!(refused.contains("User:ann was deleted"), "{refused}");
+        assert!(refused.contains("view.owner.deleted=false"), "{refused}");
+    }
     new.good("backup restore --from b --topic mine --as other --set view.owner=bob");
     assert_eq!(new.read("other"), "0:a 2:c 3:a");
 }

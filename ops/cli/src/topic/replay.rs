@@ -28,6 +28,7 @@ use streambus_terminal::range::{PositionFlag, RangeFlags, search_all};
 use streambus_terminal::{Format, interrupt, profile};
 
 use super::delivery::Delivery;
+use super::outages::explain_denial;
 use super::produce::TIMEOUT_SECONDS;
 use super::span::bounds_at;
 use crate::connect::{connect, connect_other};
@@ -191,6 +192,12 @@ impl Replay {
     }
 
     pub(super) fn run(&self) -> Result<(), CliError> {
+        let names = self.more.iter().chain([&self.name]);
+        self.replay()
+            .map_err(|error| explain_denial(&self.bootstrap, names, error))
+    }
+
+    fn replay(&self) -> Result<(), CliError> {
         self.check_flags()?;
         let range = self.range_flags().range()?;
         let mut reader = connect(&self.bootstrap)?;
