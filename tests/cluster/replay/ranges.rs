@@ -120,7 +120,11 @@ fn a_record_that_came_a_day_late_is_in_its_range() {
     let export = format!("sql --format parquet -o {} {range}", file.display());
     let exported = market.good(&format!("{export} SELECT\tv\tFROM\tt")).errors;
     assert!(exported.contains("4 rows from 4 records"), "{exported}");
-    assert_eq!(read(&format!("t {range} -g g")), "ABCD");
+    // A group would also consume the newer records, so it needs a margin until it has passed them.
+    let in_group = format!("t {range} -g g");
+    market.refuses(&format!("topic consume {in_group}"), "at offset 2402");
+    assert_eq!(read(&format!("{in_group} --margin 2d")), "ABCD");
+    assert_eq!(read(&in_group), "");
 
     // Only the user's choice reads less.
     assert_eq!(read(&format!("t {range} --margin 1h")), "A");

@@ -24,7 +24,7 @@ use streambus_terminal::progress::Progress;
 use streambus_terminal::range::{PositionFlag, RangeFlags, search_all, search_next};
 
 use super::codecs::{RecordDecoder, subject_prefix};
-use super::consume_group::Membership;
+use super::consume_group::{Membership, refuse_other_records};
 use super::consume_latest::{NextPositions, all_keys, print_latest, save_positions};
 use super::consume_share::{SPOOL_BYTES, ShareMembership, acknowledgement};
 use super::consume_starts::{Starts, starts};
@@ -600,10 +600,13 @@ impl Consume {
     ) -> Result<LateSearch, CliError> {
         let led: Vec<_> = logs.keys().cloned().collect();
         let untils = untils_at(client, &led, range)?;
-        if self.group.is_some() {
+        if let Some(group) = &self.group {
             // A group commits what it prints, so it needs the ends first. It may begin anywhere.
             let mut search = LateSearch::new(range, logs, &Offsets::new(), &untils);
             search_all(client, &mut search)?;
+            if self.margin.is_none() {
+                refuse_other_records(client, group, &search)?;
+            }
             return Ok(search);
         }
         let offsets = starts.iter().filter_map(|(one, start)| match start {

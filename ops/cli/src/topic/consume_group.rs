@@ -10,6 +10,7 @@ use streambus_client::error::ClientError;
 use streambus_client::gathered::Gap;
 use streambus_client::member::GroupError;
 use streambus_client::partition::TopicPartition;
+use streambus_operations::range::LateSearch;
 use streambus_terminal::interrupt::stop_flag;
 use streambus_terminal::progress::Progress;
 
@@ -20,6 +21,31 @@ use crate::CliError;
 /// After this time without partitions, the member says why it prints nothing. Longer than a
 /// rebalance usually takes.
 const IDLE_MAX: Duration = Duration::from_secs(3);
+
+/// A group prints all records before the last one of its range. This fails if a late record would
+/// so bring in a long run of later ones, which the group's next range would then lack.
+pub(super) fn refuse_other_records(
+    client: &mut Client,
+    group: &str,
+    search: &LateSearch,
+) -> Result<(), CliError> {
+    let skips = search.skips();
+    let mut runs = skips.last_runs().peekable();
+    if runs.peek().is_none() {
+        return Ok(());
+    }
+    let committed = client.committed_offsets(group)?;
+    let unread = runs.find(|(one, run)| committed.get(*one).is_none_or(|at| *at < run.end));
+    let Some((one, run)) = unread else {
+        return Ok(());
+    };
+    Err(CliError::Refused(format!(
+        "--group is refused with this --until: {one} has a late record of the range at offset {}, \
+         so the group would also consume the other records from offset {}; read the range without \
+         --group, or say with --margin how late a record may be, and a later run gets the rest",
+        run.end, run.start
+    )))
+}
 
 /// What a member of a group prints.
 pub(super) struct Membership<'a> {

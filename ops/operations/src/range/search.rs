@@ -42,6 +42,12 @@ impl Skips {
         record.timestamp < 0 && self.next_wanted(partition, record.offset) != record.offset
     }
 
+    /// The last run of each partition that has any. A record of the range follows it.
+    pub fn last_runs(&self) -> impl Iterator<Item = (&TopicPartition, &Range<Offset>)> {
+        let all = self.0.iter();
+        all.filter_map(|(one, runs)| Some((one, runs.last()?)))
+    }
+
     /// How many of these offsets are not skipped.
     pub fn count_wanted(&self, partition: &TopicPartition, offsets: &Range<Offset>) -> u64 {
         let skips = self.0.get(partition).into_iter().flatten();
