@@ -45,6 +45,8 @@ struct NodePlace {
     /// An equal part for each listener.
     ports: std::ops::Range<u16>,
     ports_each: u16,
+    /// Listens on the port after `ports`. That keeps other runners away while the node does not run.
+    _claim: TcpListener,
     /// Where the other nodes connect to, if that is not the node itself.
     relay: Option<SocketAddr>,
 }
@@ -349,28 +351,38 @@ fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
+/// Takes the port after these, if all of them are free and nobody else has taken it.
+fn claim(ports: &std::ops::Range<u16>) -> Option<TcpListener> {
+    let listen = |port| TcpListener::bind(("127.0.0.1", port)).ok();
+    let claim = listen(ports.end)?;
+    let are_free = ports.clone().all(|port| listen(port).is_some());
+    are_free.then_some(claim)
+}
+
 /// A folder and a block of free ports for each node.
 fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, PerfError> {
     static TRIED: AtomicU64 = AtomicU64::new(0);
     let ports_each = FIXED_PORTS + (cpus() / count).clamp(8, 512) as u16;
-    let each = listeners * ports_each;
+    // The last port of a block is its claim.
+    let each = listeners * ports_each + 1;
     let blocks = u64::from((PORTS.end - PORTS.start) / each);
-    // Each process begins somewhere else, so two that start at once do not choose the same ports.
+    // Each process begins somewhere else, so that it seldom meets the claims of another.
     let first = mix(std::process::id().into()) % blocks;
     let block = |_| PORTS.start + ((first + TRIED.fetch_add(1, Relaxed)) % blocks) as u16 * each;
-    let is_free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();
-    let all = (0..blocks).map(block).map(|start| start..start + each);
-    let mut free = all.filter(|ports| ports.clone().all(is_free));
+    let all = (0..blocks).map(block).map(|start| start..start + each - 1);
+    let mut free = all.filter_map(|ports| Some((claim(&ports)?, ports)));
     let place = |id| {
-        let ports = free
+        let (claim, ports) = free
             .next()
-            .ok_or("too few ports from 29000 to 32700 are free");
+            .ok_or("too few ports from 29000 to 32700 are free")
+            .cannot("start a broker")?;
         let home = std::path::absolute(home.join(format!("node-{id}")));
         let home = home.and_then(|home| fs::create_dir(&home).map(|()| home));
         Ok(NodePlace {
             home: home.cannot("create the folder of a node")?,
-            ports: ports.cannot("start a broker")?,
+            ports,
             ports_each,
+            _claim: claim,
             relay: None,
         })
     };
@@ -440,4 +452,17 @@ fn with_absolute_file(setting: &str) -> String {
 fn last_words(output: &[u8]) -> String {
     let end = String::from_utf8_lossy(&output[output.len().saturating_sub(600)..]);
     end.split_whitespace().collect::<Vec<_>>().join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_ports_of_a_node_stay_claimed_while_it_does_not_listen() {
+        let home = tempfile::tempdir().unwrap();
+        for place in places(home.path(), 2, 1).unwrap() {
+            assert!(claim(&place.ports).is_none());
+        }
+    }
 }
