@@ -11,7 +11,10 @@ use streambus::control::log::MetadataLog;
 use streambus_harness::process::{signal, spawn_stoppable};
 use streambus_shards::run_alone;
 
-use crate::process::eventually;
+use crate::process::{eventually, within};
+
+/// A step may need several elections, and syncs of a busy disk.
+const STEP_TIME_MAX: Duration = Duration::from_mins(2);
 
 /// A node that may never serve. Dropping it kills it.
 struct MigratingNode {
@@ -30,8 +33,12 @@ impl MigratingNode {
         MigratingNode { process, log }
     }
 
+    fn log(&self) -> String {
+        fs::read_to_string(self.log.path()).unwrap()
+    }
+
     fn has_logged(&mut self, words: &str) -> bool {
-        let log = fs::read_to_string(self.log.path()).unwrap();
+        let log = self.log();
         assert!(self.process.try_wait().unwrap().is_none(), "{log}");
         log.contains(words)
     }
@@ -97,8 +104,12 @@ pub(crate) fn interrupt(
 
     for moment in ["this node is the controller now", "opened a lane"] {
         let mut nodes = [0, 1].map(|node| MigratingNode::spawn(command(node)));
-        eventually(moment, || {
-            nodes.iter_mut().any(|one| one.has_logged(moment))
+        within(STEP_TIME_MAX, || {
+            if nodes.iter_mut().any(|one| one.has_logged(moment)) {
+                return Ok(());
+            }
+            let logs = nodes.each_ref().map(MigratingNode::log);
+            Err(format!("no node says {moment:?}:\n{}", logs.join("\n")))
         });
     }
     let versions = [0, 1, 2].map(|node| stored_version(&data(node)));

@@ -110,7 +110,7 @@ fn tiered_scenarios_read_from_the_store_and_are_skipped_without_one() {
     let home = tempfile::tempdir().unwrap();
     let store = tempfile::tempdir().unwrap();
     let words = "suite --scenario tiered-replay --scenario beside-tiers --scenario tiered-history \
-                 --fill 4MB --bytes-max 30MB --rate 200 --warm-up 0 --duration 2s --no-probe \
+                 --fill 4MB --bytes-max 30MB --rate 200 --warm-up 0 --duration 8s --no-probe \
                  --start streambus,node.cores=1";
     let skipped = perf(home.path(), words)["skipped"].to_string();
     assert_eq!(

@@ -72,7 +72,11 @@ pub(crate) fn store(http: &Http, name: &str, select: &str) {
 
 /// It has the longest timeout, because a busy machine can keep the SQL process waiting.
 fn select(sql: &str) -> String {
-    format!("GET /sql?timeout_ms=25000&sql={}", escaped(sql))
+    select_within(sql, 25_000)
+}
+
+fn select_within(sql: &str, timeout_ms: u64) -> String {
+    format!("GET /sql?timeout_ms={timeout_ms}&sql={}", escaped(sql))
 }
 
 pub(crate) fn await_answer(http: &Http, line: &str, fits: impl Fn(&Value) -> bool) {
@@ -175,19 +179,17 @@ fn an_answer_that_is_not_complete_says_why() {
     let http = Http::to("http", &node);
     add_topics(&http, &["t"]);
     write(&http, "t", (0..1_000).map(|v| json!({ "v": v })));
-    for (column, more, words) in [
-        ("v", "&limit=1000", "[]"),
-        ("v", "&limit=999", "more rows than `limit`"),
-        ("repeat('x', 1000000)", "&timeout_ms=25000", "after 8 MiB"),
-        (
-            "md5(repeat('x', 1000000 + v))",
-            "&timeout_ms=0",
-            "time ran out",
-        ),
+    let all = select("SELECT v FROM t");
+    let slow = "SELECT md5(repeat('x', 1000000 + v)) FROM t";
+    for (line, words) in [
+        (format!("{all}&limit=1000"), "[]"),
+        (format!("{all}&limit=999"), "more rows than `limit`"),
+        (select("SELECT repeat('x', 1000000) FROM t"), "after 8 MiB"),
+        (select_within(slow, 0), "time ran out"),
     ] {
-        let answer = http.bare(200, &(select(&format!("SELECT {column} FROM t")) + more));
+        let answer = http.bare(200, &line);
         let why = answer["why"].to_string();
-        assert!(why.contains(words), "{more}: {why}");
+        assert!(why.contains(words), "{line}: {why}");
         assert_eq!(answer["complete"], why == "[]");
     }
 }

@@ -45,8 +45,9 @@ pub fn free_ports() -> [u16; 3] {
 }
 
 /// For a test whose data names fixed addresses: waits until no other run listens at `address`.
+/// The last of such tests waits for all others, which take minutes each on a busy machine.
 pub fn take_turn(address: &str) -> TcpListener {
-    crate::process::within(Duration::from_mins(10), || {
+    crate::process::within(Duration::from_mins(30), || {
         TcpListener::bind(address).map_err(|error| format!("{address}: {error}"))
     })
 }
