@@ -45,7 +45,7 @@ struct NodePlace {
     /// An equal part for each listener.
     ports: std::ops::Range<u16>,
     ports_each: u16,
-    /// Listens on the port after `ports`. That keeps other runners away while the node does not run.
+    /// Listens on the port after `ports`, so that other runners stay away while the node is down.
     _claim: TcpListener,
     /// Where the other nodes connect to, if that is not the node itself.
     relay: Option<SocketAddr>,
