@@ -39,6 +39,9 @@ const ABSENCE: Duration = Duration::from_secs(3);
 const LATE_MS: u64 = 3_000;
 /// How long a member that stays alone in its group may take to read all partitions.
 const TAKE_OVER_LIMIT: Duration = Duration::from_mins(1);
+/// The same if cores have so little memory that a response has two or three records. Thousands of
+/// such responses may each wait for the store of a tier.
+const TAKE_OVER_LIMIT_IN_LITTLE_MEMORY: Duration = Duration::from_mins(3);
 
 /// Takes a place in a group with one member after another, until the seed's work is over.
 pub(super) async fn run(scene: Rc<Scene>, client: Rc<Client>, group: u32) {
@@ -141,9 +144,13 @@ pub(super) async fn take_over(scene: &Rc<Scene>, client: &Rc<Client>) -> Result<
             (0..topic.partitions).map(move |index| TopicPartition::new(&*name, index))
         });
     let all: Vec<TopicPartition> = all.collect();
+    let limit = match scene.mix.node.client_bytes_max {
+        Some(_) => TAKE_OVER_LIMIT_IN_LITTLE_MEMORY,
+        None => TAKE_OVER_LIMIT,
+    };
     for group in GROUPS {
         let mut member = new_reader(scene, client, group);
-        let end = now() + TAKE_OVER_LIMIT;
+        let end = now() + limit;
         loop {
             let polled = member.poll().await;
             let has_all = member.partitions().eq(&all);
