@@ -43,7 +43,7 @@ export async function until(what, attempt) {
 }
 
 /** As in tests/harness/ports.rs: a process claims a block of ports by listening on the first. */
-const BLOCKS = { first: 20_000, end: 32_000, ports: 100 };
+const BLOCKS = { first: 20_000, end: 29_000, ports: 100 };
 
 /** The first port of a block that no other test run uses. */
 async function claimPorts() {

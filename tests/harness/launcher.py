@@ -40,7 +40,7 @@ READY_S = 60
 STOP_S = 30
 COMMAND_S = 180
 # As in ports.rs: below the kernel's own range, in blocks that a process claims by listening on the first port.
-PORT_BLOCKS = range(20_000, 32_000, 100)
+PORT_BLOCKS = range(20_000, 29_000, 100)
 BED_CORES = int(os.environ.get("STREAMBUS_TEST_BED_CORES", 1))
 # Two listeners, HTTP, other nodes, and one for each core.
 NODE_PORTS = 4 + min(max(os.cpu_count() or 1, BED_CORES, 4), 95)

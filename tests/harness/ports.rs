@@ -9,7 +9,8 @@ use std::ops::Range;
 use std::sync::Mutex;
 use std::time::Duration;
 
-const ALL: Range<u16> = 20_000..32_000;
+/// Between these lie the fixed ports of stored data. From 29000 on are those of `streambus perf`.
+const ALL: [Range<u16>; 2] = [20_000..29_000, 12_000..19_000];
 const BLOCK_PORTS: u16 = 100;
 
 /// The claims of this process, and what is left of the last one.
@@ -25,7 +26,8 @@ pub fn free_range(count: u16) -> u16 {
     let (claims, left) = &mut *CLAIMED.lock().unwrap();
     loop {
         if left.len() < count.into() {
-            let claim = ALL.step_by(BLOCK_PORTS.into()).find_map(listen);
+            let all = ALL.into_iter().flatten();
+            let claim = all.step_by(BLOCK_PORTS.into()).find_map(listen);
             let claim = claim.expect("other test runs leave a block of ports");
             let first = claim.local_addr().unwrap().port();
             claims.push(claim);

@@ -2,15 +2,15 @@
 
 mod java;
 mod kafka;
+mod ports;
 mod relays;
 mod small_disk;
 mod target;
 
 use std::fs::{self, File};
-use std::net::{SocketAddr, TcpListener, TcpStream};
+use std::net::{SocketAddr, TcpStream};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
-use std::sync::atomic::{AtomicU64, Ordering::Relaxed};
 use std::time::{Duration, Instant};
 
 use rustix::process::{Pid, Signal, kill_process};
@@ -21,10 +21,10 @@ use tempfile::TempDir;
 
 use crate::connect::Endpoint;
 use crate::error::{Context, PerfError};
-use crate::load::mix;
 use crate::process::memory_bytes;
 use crate::run::{Runner, Subject};
 pub(crate) use java::{JavaClient, JavaJars};
+use ports::Claim;
 use relays::{Relays, SlowNode};
 pub(crate) use small_disk::SmallDisk;
 pub(crate) use target::{Product, Recipe, Target, is_address};
@@ -33,8 +33,6 @@ pub(crate) use target::{Product, Recipe, Target, is_address};
 const READY_PATIENCE: Duration = Duration::from_mins(3);
 /// A broker that listens this long and admits no client wants another profile.
 const LOGIN_PATIENCE: Duration = Duration::from_secs(20);
-/// Ports below the system's range for outgoing connections, which could take one before its node.
-const PORTS: std::ops::Range<u16> = 29_000..32_700;
 /// A node's ports are those for clients, peers and metrics, and then one for each core.
 const FIXED_PORTS: u16 = 3;
 
@@ -45,8 +43,7 @@ struct NodePlace {
     /// An equal part for each listener.
     ports: std::ops::Range<u16>,
     ports_each: u16,
-    /// Listens on the port after `ports`, so that other runners stay away while the node is down.
-    _claim: TcpListener,
+    _claim: Claim,
     /// Where the other nodes connect to, if that is not the node itself.
     relay: Option<SocketAddr>,
 }
@@ -351,29 +348,11 @@ fn cpus() -> usize {
     std::thread::available_parallelism().map_or(1, usize::from)
 }
 
-/// Takes the port after these, if all of them are free and nobody else has taken it.
-fn claim(ports: &std::ops::Range<u16>) -> Option<TcpListener> {
-    let listen = |port| TcpListener::bind(("127.0.0.1", port)).ok();
-    let claim = listen(ports.end)?;
-    let are_free = ports.clone().all(|port| listen(port).is_some());
-    are_free.then_some(claim)
-}
-
 /// A folder and a block of free ports for each node.
 fn places(home: &Path, count: usize, listeners: u16) -> Result<Vec<NodePlace>, PerfError> {
-    static TRIED: AtomicU64 = AtomicU64::new(0);
     let ports_each = FIXED_PORTS + (cpus() / count).clamp(8, 512) as u16;
-    // The last port of a block is its claim.
-    let each = listeners * ports_each + 1;
-    let blocks = u64::from((PORTS.end - PORTS.start) / each);
-    // Each process begins somewhere else, so that it seldom meets the claims of another.
-    let first = mix(std::process::id().into()) % blocks;
-    let block = |_| PORTS.start + ((first + TRIED.fetch_add(1, Relaxed)) % blocks) as u16 * each;
-    let all = (0..blocks).map(block).map(|start| start..start + each - 1);
-    let mut free = all.filter_map(|ports| Some((claim(&ports)?, ports)));
     let place = |id| {
-        let (claim, ports) = free
-            .next()
+        let (claim, ports) = Claim::of_free_ports(listeners * ports_each)
             .ok_or("too few ports from 29000 to 32700 are free")
             .cannot("start a broker")?;
         let home = std::path::absolute(home.join(format!("node-{id}")));
@@ -452,17 +431,4 @@ fn with_absolute_file(setting: &str) -> String {
 fn last_words(output: &[u8]) -> String {
     let end = String::from_utf8_lossy(&output[output.len().saturating_sub(600)..]);
     end.split_whitespace().collect::<Vec<_>>().join(" ")
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn the_ports_of_a_node_stay_claimed_while_it_does_not_listen() {
-        let home = tempfile::tempdir().unwrap();
-        for place in places(home.path(), 2, 1).unwrap() {
-            assert!(claim(&place.ports).is_none());
-        }
-    }
 }
