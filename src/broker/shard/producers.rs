@@ -4,6 +4,7 @@ use std::cell::RefCell;
 use std::rc::Rc;
 
 use streambus_proto::ids::ProducerId;
+use streambus_proto::records::BatchHeader;
 use streambus_rules::partition::producer_ages::ProducerAges;
 use streambus_rules::partition::producers::ForgetOutcome;
 use streambus_rules::partition::{BatchFacts, Partition};
@@ -16,8 +17,8 @@ use super::hosted::Partitions;
 use super::image::CoreImage;
 use super::parts::BaseParts;
 
-/// The most memory for the producers of all partitions of a core: about 250,000 producers.
-const PRODUCER_BYTES_MAX: usize = 64 << 20;
+/// The limit for the producers of all partitions of a core: about a million.
+const PRODUCER_BYTES_MAX: usize = 256 << 20;
 
 /// What a core knows of producers, besides the state in each partition.
 pub struct KnownProducers {
@@ -56,6 +57,19 @@ impl KnownProducers {
         self.clock.late_ms()
     }
 
+    /// The time to record for a batch that is copied from another log.
+    pub(super) fn time_of_copy(&self, batch: &BatchHeader) -> i64 {
+        let ages = self.ages.borrow();
+        ages.time_of_copy(batch.max_timestamp, self.now_ms())
+    }
+
+    /// Whether the batch's producer, if it has one, is in the partition or may enter it.
+    pub(super) fn have_room_for(&self, partition: &Partition, batch: &BatchFacts) -> bool {
+        batch.producer.is_none_or(|producer| {
+            self.ages.borrow().has_room() || partition.producers().has_entry(producer.producer_id)
+        })
+    }
+
     /// Records that a partition has a new producer.
     pub(super) fn entered(&self, key: PartitionKey, id: ProducerId, at_ms: i64) {
         self.ages.borrow_mut().entered(key, id, at_ms);
@@ -91,11 +105,11 @@ impl KnownProducers {
         }
     }
 
-    /// Evicts the oldest producers if the producers take too much memory. One call can evict more
-    /// producers than one request adds.
+    /// Evicts the producers that must make room. One call can evict more producers than one request
+    /// adds.
     pub(super) fn enforce_memory_limit(&self) {
-        let is_over = self.ages.borrow().is_over();
-        if is_over {
+        let is_crowded = self.ages.borrow().is_crowded();
+        if is_crowded {
             self.forget_some(i64::MIN);
         }
     }
@@ -111,11 +125,12 @@ impl KnownProducers {
     }
 
     /// Forgets a bounded number of producers: those that have not written since `expired_ms`, and
-    /// the oldest ones while over the memory limit. Returns whether more may be left to forget.
+    /// those that must make room. Returns whether more may be left to forget.
     fn forget_some(&self, expired_ms: i64) -> bool {
         let mut ages = self.ages.borrow_mut();
         let evicted_before = ages.evicted();
-        let may_have_more = ages.forget_some(expired_ms, |key, id, idle_since_ms| {
+        let now_ms = self.clock.early_ms();
+        let may_have_more = ages.forget_some(expired_ms, now_ms, |key, id, idle_since_ms| {
             let hosted = self.partitions.get_mut(key);
             hosted.map_or(ForgetOutcome::Before, |mut hosted| {
                 let partition = &mut hosted.partition;

@@ -1,4 +1,15 @@
 //! Limits how long the partitions of a core remember producers, and how much memory they use.
+//!
+//! A partition that has forgotten a producer takes its retry for a new batch. So idle producers go
+//! first, and new producers are refused before a recent one goes:
+//!
+//! | Memory | Then |
+//! |---|---|
+//! | above a quarter of the limit | producers that are idle for [`RETRY_WINDOW_MS`] are evicted |
+//! | at the limit | a leader refuses the batches of new producers |
+//! | above twice the limit | the oldest producers are evicted, however recent |
+//!
+//! Only what a core cannot refuse leads above the limit: markers, and batches that it copies.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -7,6 +18,9 @@ use streambus_proto::ids::ProducerId;
 
 use super::producers::{ForgetOutcome, PRODUCER_BYTES};
 
+/// How long after its last append a producer may still retry. By default, Java's client gives up
+/// after two minutes, and librdkafka after five.
+pub const RETRY_WINDOW_MS: i64 = 15 * 60_000;
 /// The most producers that one call checks, about 100 ns each.
 const STEP_PRODUCERS_MAX: usize = 500;
 
@@ -32,7 +46,7 @@ impl<K: Copy + Ord> ProducerAges<K> {
     /// A queue may have room for twice as many producers.
     const EACH_BYTES: usize = PRODUCER_BYTES + 2 * size_of::<(i64, i64)>();
 
-    /// Creates an empty list. The producers of all partitions together may use `bytes_max`.
+    /// Creates an empty list. `bytes_max` is the limit for the producers of all partitions.
     pub fn new(bytes_max: usize) -> ProducerAges<K> {
         ProducerAges {
             queues: BTreeMap::new(),
@@ -86,15 +100,32 @@ impl<K: Copy + Ord> ProducerAges<K> {
         ProducerId(id)
     }
 
-    /// Whether a producer without records in the log may be remembered. No other producer is
-    /// removed for it.
+    /// Whether a leader may accept a new producer.
     pub fn has_room(&self) -> bool {
         self.count < self.producers_max
     }
 
-    /// Whether there are too many producers. If so, call [`ProducerAges::forget_some`] soon.
-    pub fn is_over(&self) -> bool {
-        self.count > self.producers_max
+    /// Whether idle producers must make room. If so, call [`ProducerAges::forget_some`] soon.
+    pub fn is_crowded(&self) -> bool {
+        self.count > self.producers_max / 4
+    }
+
+    /// The time to record for a batch that is copied from another log at `now_ms`.
+    ///
+    /// A new replica copies the producers of days within minutes. If all of them counted as recent,
+    /// its core would refuse new producers. So a crowded core goes by the batch's own timestamp.
+    pub fn time_of_copy(&self, max_timestamp_ms: i64, now_ms: i64) -> i64 {
+        if self.is_crowded() {
+            max_timestamp_ms.clamp(now_ms - RETRY_WINDOW_MS, now_ms)
+        } else {
+            now_ms
+        }
+    }
+
+    /// Whether a producer that was last seen at `seen_ms` must make room.
+    fn must_evict(&self, seen_ms: i64, now_ms: i64) -> bool {
+        let is_idle = seen_ms <= now_ms - RETRY_WINDOW_MS;
+        (is_idle && self.is_crowded()) || self.count > 2 * self.producers_max
     }
 
     /// The memory that the producers take.
@@ -107,12 +138,13 @@ impl<K: Copy + Ord> ProducerAges<K> {
         self.evicted
     }
 
-    /// Removes producers that have not written since `expired_ms`, and the oldest ones while there
-    /// are too many. `forget` makes a partition forget a producer that has not written since a
-    /// given time. Returns whether there may be more to do.
+    /// Removes producers that have not written since `expired_ms`, and those that must make room.
+    /// `forget` makes a partition forget a producer that has not written since a given time.
+    /// Returns whether there may be more to do.
     pub fn forget_some(
         &mut self,
         expired_ms: i64,
+        now_ms: i64,
         mut forget: impl FnMut(K, ProducerId, i64) -> ForgetOutcome,
     ) -> bool {
         for _ in 0..STEP_PRODUCERS_MAX {
@@ -120,7 +152,7 @@ impl<K: Copy + Ord> ProducerAges<K> {
                 return false;
             };
             let has_expired = seen_ms < expired_ms;
-            if !has_expired && !self.is_over() {
+            if !has_expired && !self.must_evict(seen_ms, now_ms) {
                 return false;
             }
             let id = self.pop_oldest();
@@ -158,50 +190,100 @@ mod tests {
         }
     }
 
-    fn settle(ages: &mut ProducerAges<u8>, seen: &mut LastAppends, expired_ms: i64) {
-        while ages.forget_some(expired_ms, |partition, id, since| {
+    /// A list whose limit is this many producers.
+    fn ages_for(producers: usize) -> ProducerAges<u8> {
+        ProducerAges::new(producers * ProducerAges::<u8>::EACH_BYTES)
+    }
+
+    fn settle(ages: &mut ProducerAges<u8>, seen: &mut LastAppends, expired_ms: i64, now_ms: i64) {
+        while ages.forget_some(expired_ms, now_ms, |partition, id, since| {
             forget(seen, partition, id.0, since)
         }) {}
     }
+
+    /// When each producer of the tests is idle.
+    const LATER_MS: i64 = 2 * RETRY_WINDOW_MS;
 
     #[test]
     fn the_oldest_of_all_partitions_makes_room() {
         // Proves the byte bound across partitions: the producer that has been idle longest is
         // evicted first, in any partition, although `ProducerAges` saw only each producer's first
         // batch.
-        let each = ProducerAges::<u8>::EACH_BYTES;
-        let mut ages = ProducerAges::new(3 * each);
+        let mut ages = ages_for(12);
         let mut seen = LastAppends::new();
         for (partition, id, at) in [(0, 1, 10), (1, 2, 20), (0, 3, 30)] {
             ages.entered(partition, ProducerId(id), at);
             seen.insert((partition, id), at);
         }
-        assert!(!ages.has_room() && !ages.is_over());
+        assert!(!ages.is_crowded());
         seen.insert((0, 1), 40);
         ages.entered(1, ProducerId(4), 50);
         seen.insert((1, 4), 50);
-        assert!(ages.is_over());
-        settle(&mut ages, &mut seen, 0);
+        assert!(ages.is_crowded());
+        settle(&mut ages, &mut seen, 0, LATER_MS);
         let left: Vec<i64> = seen.keys().map(|(_, id)| *id).collect();
         assert_eq!((left, ages.evicted()), (vec![1, 3, 4], 1));
+    }
+
+    #[test]
+    fn recent_producers_stay_up_to_twice_the_limit() {
+        // The producers that have entered, how long they are idle, how many stay, and whether a
+        // new one has room then.
+        for (entered, idle_ms, stay, has_room) in [
+            (11, RETRY_WINDOW_MS - 1, 11, true),
+            (12, RETRY_WINDOW_MS - 1, 12, false),
+            (24, RETRY_WINDOW_MS - 1, 24, false),
+            (30, RETRY_WINDOW_MS - 1, 24, false),
+            (30, RETRY_WINDOW_MS, 3, true),
+            (3, RETRY_WINDOW_MS, 3, true),
+        ] {
+            let mut ages = ages_for(12);
+            let mut seen = LastAppends::new();
+            for id in 0..entered {
+                ages.entered(0, ProducerId(id), 100);
+                seen.insert((0, id), 100);
+            }
+            settle(&mut ages, &mut seen, 0, 100 + idle_ms);
+            let found = (seen.len(), ages.has_room());
+            assert_eq!(found, (stay, has_room), "{entered} after {idle_ms} ms");
+        }
+    }
+
+    #[test]
+    fn a_copied_history_leaves_room_and_displaces_no_recent_producer() {
+        let mut ages = ages_for(12);
+        let mut seen = LastAppends::new();
+        ages.entered(0, ProducerId(0), LATER_MS - 1);
+        seen.insert((0, 0), LATER_MS - 1);
+        let history = (1..100).map(|id| (id, 0));
+        for (id, timestamp_ms) in history.chain([(100, LATER_MS - 5), (101, i64::MAX)]) {
+            let at_ms = ages.time_of_copy(timestamp_ms, LATER_MS);
+            ages.entered(1, ProducerId(id), at_ms);
+            seen.insert((1, id), at_ms);
+            settle(&mut ages, &mut seen, 0, LATER_MS);
+            assert!(ages.has_room(), "at {id}");
+        }
+        let left: Vec<i64> = seen.keys().map(|(_, id)| *id).collect();
+        assert_eq!(left, [0, 1, 2, 3, 100, 101]);
+        assert_eq!(seen[&(1, 101)], LATER_MS, "no time lies ahead");
     }
 
     #[test]
     fn a_partition_that_leaves_makes_room() {
         // The producers of partition 1 are the newer ones, so their turn would come last.
         let each = ProducerAges::<u8>::EACH_BYTES;
-        let mut ages = ProducerAges::new(3 * each);
+        let mut ages = ages_for(12);
         let mut seen = LastAppends::new();
         ages.entered(0, ProducerId(0), 10);
         seen.insert((0, 0), 10);
         for round in 0..5 {
             ages.entered(1, ProducerId(1), 30 + round);
             ages.entered(1, ProducerId(2), 20 + round);
-            settle(&mut ages, &mut seen, 0);
+            settle(&mut ages, &mut seen, 0, LATER_MS);
             ages.left(1);
             assert_eq!((ages.bytes(), ages.evicted()), (each, 0));
         }
-        settle(&mut ages, &mut seen, 11);
+        settle(&mut ages, &mut seen, 11, LATER_MS);
         assert_eq!((ages.bytes(), seen.len()), (0, 0));
     }
 
@@ -214,11 +296,11 @@ mod tests {
             ages.entered(7, ProducerId(id), 100);
             seen.insert((7, id), if id % 2 == 0 { 100 } else { 200 });
         }
-        settle(&mut ages, &mut seen, 150);
+        settle(&mut ages, &mut seen, 150, LATER_MS);
         assert_eq!(seen.len(), 500);
-        settle(&mut ages, &mut seen, 200);
+        settle(&mut ages, &mut seen, 200, LATER_MS);
         assert_eq!(seen.len(), 500, "at the limit is not before it");
-        settle(&mut ages, &mut seen, 201);
+        settle(&mut ages, &mut seen, 201, LATER_MS);
         assert_eq!((seen.len(), ages.evicted()), (0, 0));
     }
 }

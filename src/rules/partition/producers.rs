@@ -432,6 +432,11 @@ impl Producers {
         self.get(id).is_some_and(Producer::has_written)
     }
 
+    /// Whether the producer takes memory here, if only for a batch that was refused.
+    pub fn has_entry(&self, id: ProducerId) -> bool {
+        self.get(id).is_some()
+    }
+
     /// Whether the producer is known.
     pub fn knows(&self, id: ProducerId) -> bool {
         self.get(id)

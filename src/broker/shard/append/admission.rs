@@ -50,7 +50,10 @@ impl Appender {
         let state = match admit_batch(&led.partition, item.origin, facts, bytes_max) {
             Admission::Append { base_offset } => {
                 // Checked only here, because a duplicate is answered even if the disk has no space.
-                if let Some(refusal) = self.retriable_error(&led, item) {
+                let refusal = self
+                    .retriable_error(&led, item)
+                    .or_else(|| self.too_many_producers_refusal(&led, item, facts));
+                if let Some(refusal) = refusal {
                     return Ok(self.refuse_for_retry(&mut led, item, facts, refusal));
                 }
                 return self.write(&mut led, item, batch, base_offset);

@@ -84,6 +84,20 @@ impl Appender {
             .or_else(|| too_few_replicas_refusal(led, item.acks))
     }
 
+    /// The refusal of a client's batch whose producer is new, while the core has no room for it.
+    /// To forget a recent producer instead would let its retry be written twice.
+    pub(super) fn too_many_producers_refusal(
+        &self,
+        led: &HostedPartition,
+        item: &AppendItem,
+        facts: &BatchFacts,
+    ) -> Option<AppendRefusal> {
+        let is_client = !matches!(item.origin, AppendOrigin::Coordinator(_));
+        let is_refused = is_client && !self.producers.have_room_for(&led.partition, facts);
+        let message = "this core has no room for another idempotent producer until one has been idle for 15 minutes; send the batch again, and use fewer producers or more cores";
+        is_refused.then(|| AppendRefusal::new(RETRY, message.to_owned()))
+    }
+
     /// The refusal of a batch whose sequence is not the next one.
     pub(super) fn out_of_order_refusal(
         &self,

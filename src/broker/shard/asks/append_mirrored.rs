@@ -414,14 +414,15 @@ impl MirrorWriter {
             }
         }
         let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
-        let now_ms = self.producers.now_ms();
-        let is_new = led.partition.copied(&batch.header(), marker, now_ms);
+        let header = batch.header();
+        let at_ms = self.producers.time_of_copy(&header);
+        let is_new = led.partition.copied(&header, marker, at_ms);
         let records = batch.record_count().unsigned_abs();
         led.figures()
             .appended(batch.as_bytes().len() as u64, records.into());
         drop(led);
         if let Some(producer) = batch.producer_id().filter(|_| is_new) {
-            self.producers.entered(key, producer, now_ms);
+            self.producers.entered(key, producer, at_ms);
             self.producers.enforce_memory_limit();
         }
         Ok(None)

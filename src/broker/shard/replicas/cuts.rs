@@ -288,11 +288,11 @@ impl LogCuts {
             }
         }
         let marker = EndTransactionMarker::of_batch(batch).ok().flatten();
-        let now_ms = self.producers.now_ms();
         let header = batch.header();
-        let is_new_producer = self.hosted(job)?.partition.copied(&header, marker, now_ms);
+        let at_ms = self.producers.time_of_copy(&header);
+        let is_new_producer = self.hosted(job)?.partition.copied(&header, marker, at_ms);
         if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
-            self.producers.entered(job.key, producer, now_ms);
+            self.producers.entered(job.key, producer, at_ms);
             self.producers.enforce_memory_limit();
         }
         Ok(())

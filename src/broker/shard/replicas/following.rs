@@ -549,8 +549,9 @@ impl FollowerSide {
             Err(AppendError::Full) => return ReplicateOutcome::Full(Rc::clone(hosted.lane())),
             Err(refused) => return ReplicateOutcome::Refused(refused),
         };
-        let now_ms = self.producers.now_ms();
-        let is_new_producer = hosted.partition.copied(&batch.header(), marker, now_ms);
+        let header = batch.header();
+        let at_ms = self.producers.time_of_copy(&header);
+        let is_new_producer = hosted.partition.copied(&header, marker, at_ms);
         // The leader learns the partition's end, so the lane must have every record before it.
         assert_eq!(
             stored.end,
@@ -558,7 +559,7 @@ impl FollowerSide {
             "{key} ends elsewhere in its lane"
         );
         if hosted.caching().is_on() {
-            hosted.cache_newest(key, end, batch.header().leader_epoch, batch);
+            hosted.cache_newest(key, end, header.leader_epoch, batch);
             if hosted.partition.accepted_end() > end {
                 hosted.tell_replicas(key);
             }
@@ -568,7 +569,7 @@ impl FollowerSide {
             hosted.tell_replicas(key);
         }
         if let Some(producer) = batch.producer_id().filter(|_| is_new_producer) {
-            self.producers.entered(key, producer, now_ms);
+            self.producers.entered(key, producer, at_ms);
             drop(hosted);
             self.producers.enforce_memory_limit();
         }

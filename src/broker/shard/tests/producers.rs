@@ -3,6 +3,7 @@
 use streambus_metadata::tables::UncleanElection;
 use streambus_proto::records::{set_base_offset, set_partition_leader_epoch};
 use streambus_rules::partition::Overlap;
+use streambus_rules::partition::producer_ages::RETRY_WINDOW_MS;
 
 use super::*;
 use crate::replicas::{Content, Positions, ReplicateRequest};
@@ -186,25 +187,64 @@ fn producers_stop_counting_when_their_topic_or_replica_goes() {
     on_a_core(partitions_that_leave);
 }
 
+/// Sends one record as an idempotent client does. Returns its offset.
+async fn produce(
+    shard: &Rc<Shard>,
+    key: PartitionKey,
+    producer: i64,
+    sequence: i32,
+) -> Result<i64, ErrorCode> {
+    let mut builder = BatchBuilder::new(Codec::None);
+    builder.set_producer(ProducerId(producer), ProducerEpoch(0), sequence);
+    builder.push(&NewRecord {
+        key: Some(b"key"),
+        timestamp: wall_ms(),
+        ..NewRecord::default()
+    });
+    let item = AppendItem {
+        key,
+        records: Buf::from(builder.build()),
+        acks: Acks::All { deadline: None },
+        awaited: None,
+        connection: ConnectionKey::default(),
+        origin: AppendOrigin::Client,
+        writer: None,
+    };
+    let appended = asks::append(&shard.writers, &shard.messenger, vec![item]).await;
+    let outcome = appended.committed().await.remove(0);
+    outcome
+        .map(|receipt| receipt.base_offset.0)
+        .map_err(|refusal| refusal.code)
+}
+
 async fn too_many_producers(shard: Rc<Shard>) {
-    let key = log(&shard).key();
+    let topic = create(&shard, "data", &[0]);
+    let key = PartitionKey { topic, index: 0 };
     // Even the lowest bound leaves room for one.
     shard.writers.producers.limit_to(1);
-    for id in 1..=3 {
-        abort(&shard, key, ProducerId(id)).await;
-    }
-    shard.writers.producers.enforce_memory_limit();
-    let led = shard.partitions.led(key).unwrap();
-    let known = [1, 2, 3].map(|id| led.partition.producers().knows(ProducerId(id)));
-    assert_eq!(known, [false, false, true]);
+    let no_room = Err(ErrorCode::NotEnoughReplicas);
+    assert_eq!(produce(&shard, key, 1, 0).await, Ok(0));
+    assert_eq!(produce(&shard, key, 2, 0).await, no_room);
+    assert_eq!(produce(&shard, key, 1, 0).await, Ok(0), "it is a retry");
+    assert_eq!(produce(&shard, key, 1, 1).await, Ok(1));
+
+    let window = Duration::from_millis(RETRY_WINDOW_MS.unsigned_abs());
+    sleep(window.saturating_sub(Duration::from_secs(2))).await;
+    assert_eq!(produce(&shard, key, 2, 0).await, no_room);
+    sleep(Duration::from_secs(4)).await;
+    let overtaking = produce(&shard, key, 2, 1).await;
+    assert_eq!(overtaking, Err(ErrorCode::NotLeaderOrFollower));
+    assert_eq!(produce(&shard, key, 2, 0).await, Ok(2));
+    assert_eq!(produce(&shard, key, 2, 1).await, Ok(3));
+
     let metrics = REGISTRY.with_borrow(Registry::render);
     let mut lines = metrics.lines();
     let evicted = lines.find(|line| line.starts_with("streambus_producers_evicted_total"));
-    assert!(evicted.unwrap().ends_with(" 2"), "{evicted:?}");
+    assert!(evicted.unwrap().ends_with(" 1"), "{evicted:?}");
 }
 
 #[test]
-fn a_core_evicts_its_oldest_producers_and_counts_them() {
+fn a_full_core_refuses_a_new_producer_until_a_known_one_is_idle() {
     on_a_core(too_many_producers);
 }
 
@@ -222,7 +262,10 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
     let batches = (0..3).map(|number| {
         let mut builder = BatchBuilder::new(Codec::None);
         builder.set_producer(ProducerId(number), ProducerEpoch(0), 0);
-        builder.push(&NewRecord::default());
+        builder.push(&NewRecord {
+            timestamp: if number == 1 { 0 } else { wall_ms() },
+            ..NewRecord::default()
+        });
         let mut batch = builder.build();
         set_base_offset(&mut batch, Offset(number));
         set_partition_leader_epoch(&mut batch, leader_epoch);
@@ -251,11 +294,11 @@ async fn too_many_copied_producers(shard: Rc<Shard>) {
         .unwrap();
     let replica = shard.partitions.get(key).unwrap();
     let known = [0, 1, 2].map(|id| replica.partition.producers().knows(ProducerId(id)));
-    assert_eq!(known, [false, false, true]);
+    assert_eq!(known, [true, false, true]);
 }
 
 #[test]
-fn a_follower_evicts_producers_too() {
+fn a_crowded_follower_evicts_the_producers_of_old_batches() {
     on_a_core(too_many_copied_producers);
 }
 
