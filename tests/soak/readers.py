@@ -60,11 +60,16 @@ def scan(user: User, stream: Stream, topic: str, count: int) -> int:
     """Verifies what is left of the first `count` records. Returns how many are overdue for removal."""
     order, overdue = Order(lambda number: stream.may_lack(number, time.time())), 0
     began = time.time()
+    # Tells a partition that stands still from a machine that is too slow.
+    last_read = dict.fromkeys(PARTITIONS, began)
     with contextlib.closing(from_start(user, "scan", topic)) as consumer:
         while min(order.next) < count:
-            require(time.time() < began + STALL_S / 2, f"{topic} ends at {order.next}, and not at {count}")
+            silent_s = [round(time.time() - at) for at in last_read.values()]
+            require(time.time() < began + STALL_S / 2,
+                    f"{topic} ends at {order.next}, and not at {count}; its last records came {silent_s} s ago")
             for record in without_errors("scan", consumer.consume(1_000, 0.3)):
                 partition, number = verified(stream, record)
                 order.see(partition, number)
+                last_read[partition] = time.time()
                 overdue += stream.is_overdue(number, began)
     return overdue
