@@ -110,12 +110,34 @@ class Scoreboard(unittest.TestCase):
         self.assertIn("**also worse** in: one request at a time, with TLS (2.00 times the latency of Kafka);", readme)
         self.assertIn("| reads from memory | not judged: a broker was not warm |", readme)
         self.assertIn("| 400 | 50.0 | 8.00 (7.68-8.32) | not judged: a broker was not warm |", results)
-        self.assertIn("In fan-out, up to 2.5 % of a run were StreamBus's own stalls", results)
+        self.assertIn("| A | up to 2.5 % of a run were our own stalls | | `groups` |", results)
         bars = ElementTree.fromstring(picture).findall("{*}rect")
         self.assertEqual([(bar.get("x"), bar.get("width")) for bar in (bars[0], bars[8])],
                          [("480.0", "120.0"), ("440.0", "40.0")])
         self.call("--publish")
         self.assertEqual(self.pages(), pages)
+
+    def test_rows_are_published_in_parts_from_several_builds_and_machines(self):
+        self.answer("fan-out", report("end_to_end_p99_ms", 100_000, own=2.5))
+        self.call("--only", "fan-out")
+        self.assertEqual(len(self.call("--publish", "--only", "bulk,reads")[1]), 2)
+        readme, results, picture, _ = self.pages()
+        self.assertEqual((results.count("| better |"), picture.count("<rect")), (3, 3))
+        self.assertIn("Not measured with this version: `partitions`, `java`,", results)
+        self.assertIn("| one request at p50, only StreamBus syncs | not measured |", readme)
+
+        self.runner.write_text(RUNNER + "\n")
+        self.answer("usual", report(kafka=200, cpu="Other CPU"))
+        self.call("--publish", "--only", "bulk,java")
+        readme, results, picture, _ = self.pages()
+        for words in ("| 2.00 (1.92-2.08) | better | 0.30 | A | - | | `java` |",
+                      "| 4.00 (3.84-4.16) | better | 0.30 | B | - | | `fan-out` |",
+                      "| 0.0040 (0.0038-0.0042) | better | 0.30 | B | up to 2.5 % of a run were our own stalls |",
+                      "Machine A has 2 CPUs (Other CPU) with 8 GiB. Machine B has 2 CPUs (Some CPU) with 8 GiB.",
+                      "Not measured with this version: `partitions`, `merges`,"):
+            self.assertIn(words, results)
+        self.assertIn("| bulk writes, only StreamBus syncs | better: 2.00 times the rate |", readme)
+        self.assertEqual((picture.count("<rect"), "250.0 times better" in picture), (4, True))
 
     def test_the_peers_have_a_page_of_their_own_that_says_who_polls(self):
         before = self.pages()
@@ -127,7 +149,7 @@ class Scoreboard(unittest.TestCase):
                       "neither syncs; MB/s | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | worse |",
                       "Valkey 9 | our node and client | 100 | 150 | 0.67 (0.67-1.11) | inconclusive |",
                       "our node and client; their server and client | 100 | 20.0 | 5.00 (5.00-5.00) | worse |",
-                      "busy with other work in: aeron-synced-request-polled,"):
+                      "| worse | A | busy in 1 of 1 | | `nats-request` |"):
             self.assertIn(words, published)
         self.answer("aeron", peer_report("Aeron 1", [20] * 2))
         self.assertIn("| inconclusive |", self.call("--peers", "--quick", "--only", "aeron-bulk")[0])
