@@ -86,7 +86,7 @@ class Scoreboard(unittest.TestCase):
         self.answer("zstd", report(cpu="Other CPU"))
         said, calls = self.call()
         self.assertEqual(len(calls), 1)
-        self.assertIn("compressed writes; MB/s | 400 | 100 | 4.00 (3.84-4.16) | better | 0.30 | B |", said)
+        self.assertIn("compressed writes; MB/s | 400 | 100 | 4.00 (3.84-4.16) | better | 0.30 | 0.4.0 | B |", said)
         self.assertIn("Machine B has 2 CPUs (Other CPU)", " ".join(said.split()))
 
     def test_rows_of_another_binary_or_of_the_quick_form_do_not_count(self):
@@ -117,27 +117,31 @@ class Scoreboard(unittest.TestCase):
         self.call("--publish")
         self.assertEqual(self.pages(), pages)
 
-    def test_rows_are_published_in_parts_from_several_builds_and_machines(self):
+    def test_rows_are_published_in_parts_from_several_versions_and_machines(self):
         self.answer("fan-out", report("end_to_end_p99_ms", 100_000, own=2.5))
-        self.call("--only", "fan-out")
-        self.assertEqual(len(self.call("--publish", "--only", "bulk,reads")[1]), 2)
+        self.call("--publish")
+        self.answer("usual", report(kafka=200, cpu="Other CPU").replace("0.4.0", "0.5.0"))
+        self.assertEqual(len(self.call("--publish", "--only", "bulk,java")[1]), 2)
         readme, results, picture, _ = self.pages()
-        self.assertEqual((results.count("| better |"), picture.count("<rect")), (3, 3))
-        self.assertIn("Not measured with this version: `partitions`, `java`,", results)
-        self.assertIn("| one request at p50, only StreamBus syncs | not measured |", readme)
-
-        self.runner.write_text(RUNNER + "\n")
-        self.answer("usual", report(kafka=200, cpu="Other CPU"))
-        self.call("--publish", "--only", "bulk,java")
-        readme, results, picture, _ = self.pages()
-        for words in ("| 2.00 (1.92-2.08) | better | 0.30 | A | - | | `java` |",
-                      "| 4.00 (3.84-4.16) | better | 0.30 | B | - | | `fan-out` |",
-                      "| 0.0040 (0.0038-0.0042) | better | 0.30 | B | up to 2.5 % of a run were our own stalls |",
-                      "Machine A has 2 CPUs (Other CPU) with 8 GiB. Machine B has 2 CPUs (Some CPU) with 8 GiB.",
-                      "Not measured with this version: `partitions`, `merges`,"):
+        for words in ("| 2.00 (1.92-2.08) | better | 0.30 | 0.5.0 | A | - | | `partitions` |",
+                      "| 4.00 (3.84-4.16) | better | 0.30 | 0.4.0 | B | - | | `java` |",
+                      "| 0.0040 (0.0038-0.0042) | better | 0.30 | 0.4.0 | B | up to 2.5 % of a run were our own",
+                      "Machine A has 2 CPUs (Other CPU) with 8 GiB. Machine B has 2 CPUs (Some CPU) with 8 GiB."):
             self.assertIn(words, results)
         self.assertIn("| bulk writes, only StreamBus syncs | better: 2.00 times the rate |", readme)
-        self.assertEqual((picture.count("<rect"), "250.0 times better" in picture), (4, True))
+        self.assertIn("The version is 0.4.0 or 0.5.0 beside Kafka,", readme)
+        self.assertEqual((picture.count("<rect"), "250.0 times better" in picture), (ROWS, True))
+
+    def test_a_row_that_was_never_published_is_named(self):
+        self.call("--publish")
+        self.assertNotIn("Not measured", self.pages()[1])
+        page = self.home / "perf/README.md"
+        lines = page.read_text(encoding="utf-8").splitlines(keepends=True)
+        page.write_text("".join(line for line in lines if not line.startswith("| `reads` |")), encoding="utf-8")
+        self.call("--publish", "--only", "bulk")
+        readme, results, _, _ = self.pages()
+        self.assertIn("Not measured: `reads`.", results)
+        self.assertIn("| reads from memory | not measured |", readme)
 
     def test_the_peers_have_a_page_of_their_own_that_says_who_polls(self):
         before = self.pages()
@@ -149,7 +153,7 @@ class Scoreboard(unittest.TestCase):
                       "neither syncs; MB/s | NATS 2 | nobody | 100 | 200 | 0.50 (0.25-0.50) | worse |",
                       "Valkey 9 | our node and client | 100 | 150 | 0.67 (0.67-1.11) | inconclusive |",
                       "our node and client; their server and client | 100 | 20.0 | 5.00 (5.00-5.00) | worse |",
-                      "| worse | A | busy in 1 of 1 | | `nats-request` |"):
+                      "| worse | 0.4.0 | A | busy in 1 of 1 | | `nats-request` |"):
             self.assertIn(words, published)
         self.answer("aeron", peer_report("Aeron 1", [20] * 2))
         self.assertIn("| inconclusive |", self.call("--peers", "--quick", "--only", "aeron-bulk")[0])
