@@ -282,6 +282,11 @@ impl GroupCoordinator {
     ) -> Result<(), ErrorCode> {
         let runtime = self.runtime_of(group)?;
         let log = runtime.log();
+        // A node that is cut off can't reach the transaction's coordinator either. The error for
+        // that would make the client try again here, for as long as the node is cut off.
+        if !log.is_current() {
+            return Err(ErrorCode::NotCoordinator);
+        }
         let batch = BatchFacts {
             size_bytes: 0,
             record_count: 1,

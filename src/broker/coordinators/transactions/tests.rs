@@ -3,6 +3,7 @@
 
 use std::sync::Arc;
 
+use streambus_broker_control::Leaseholder;
 use streambus_broker_shard::asks;
 use streambus_broker_shard::asks::{
     Acks, AppendItem, AppendOrigin, AppendOutcome, AwaitItem, ConnectionKey, ReadFrom, ReadItem,
@@ -17,6 +18,7 @@ use streambus_proto::messages::txn_offset_commit_request::{
 };
 use streambus_proto::records::{BatchBuilder, Codec, NewRecord};
 use streambus_rules::groups::Answer;
+use streambus_rules::lease::Lease;
 use streambus_rules::partition::Isolation;
 use streambus_rules::transactions::{ProducerIdAndEpoch, TransactionVersion};
 use streambus_shards::{sleep, timeout};
@@ -413,6 +415,29 @@ fn offsets_are_refused_behind_a_marker_that_waits_for_its_lane() {
         drop(full);
         sleep(Duration::from_secs(1)).await;
         assert_eq!(committed_offset(&groups).await, -1);
+    });
+}
+
+#[test]
+fn a_node_without_its_lease_sends_transactional_offsets_away() {
+    on_a_core(|shard| async move {
+        partition(&shard, "data");
+        let offsets = partition(&shard, OFFSETS_TOPIC);
+        let groups = GroupCoordinator::start(&shard);
+        let rig = Rig::new(Rc::clone(&shard)).await;
+        // Other nodes can take over only partitions that have replicas.
+        for key in [offsets, rig.coordinator.partition_of(ID).unwrap()] {
+            lead(&shard, key, 3, &[0, 1]);
+        }
+        let expired = Lease::until(Duration::ZERO);
+        shard.messenger.renew(expired, None).await;
+        sleep(LONG).await;
+        let request = rig.offset_commit(7);
+        for version in [3, 5] {
+            let client = Client { version, ..CLIENT };
+            let commit = groups.call("g", &client, GroupRequest::TxnOffsetCommit(&request));
+            assert_eq!(commit.await, Err(ErrorCode::NotCoordinator), "{version}");
+        }
     });
 }
 
