@@ -399,6 +399,8 @@ fn a_fetch_keeps_its_limits_over_all_cores_and_starves_no_partition() {
         for _ in 0..3 {
             assert_eq!(one.take(5).await, counted(0..5, 1));
         }
+        one.member.fetch.max_bytes = 0;
+        assert_eq!(one.take(99).await, []);
         one.member.fetch.max_bytes = 1;
         assert_eq!(one.take(99).await, counted(5..20, 1));
         one.member.fetch.max_bytes = i32::MAX;

@@ -128,7 +128,8 @@ impl ShareRequest {
                     index,
                 }));
         }
-        if !request.is_renew_ack && own.epoch != CLOSE {
+        // As in Kafka, any limit of bytes but 0 lets the first batch pass.
+        if !request.is_renew_ack && own.epoch != CLOSE && request.max_bytes > 0 {
             let broker_count = call.routing(|shown| shown.broker_count());
             own.demand = ShareDemand::new(request, &call.conn, &call.config().limits, broker_count);
         }
