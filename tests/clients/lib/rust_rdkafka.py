@@ -1,5 +1,5 @@
-"""The tests that the crate `rdkafka` ships, unchanged. Our Cargo.lock pins the crate, and the
-crate's own pins what its tests need. They use the library that `librdkafka-build` has built."""
+"""The tests that the crate `rdkafka` ships, with our broker in the place of their container. Our Cargo.lock pins the
+crate, and the crate's own pins what its tests need. They use the library that `librdkafka-build` has built."""
 
 import concurrent.futures
 import json
@@ -11,10 +11,26 @@ import subprocess
 
 from lib import tools, upstream
 
-# As in the crate's docker-compose.yaml.
-SETTINGS = {**upstream.LISTENER, "STREAMBUS_NODE__ID": "0", "STREAMBUS_TOPICS__NUM_PARTITIONS": "3"}
-# Only the crate's examples need these.
-UNUSED = re.compile(r"^\[dev-dependencies\.(async-std|chrono|clap|hdrhistogram|smol)\]\n(.+\n)*", re.M)
+# The tests expect the id of the broker in their container.
+SETTINGS = {"STREAMBUS_NODE__ID": "1"}
+# Only the crate's examples and its container need these.
+UNUSED = re.compile(r"^\[dev-dependencies\.(async-std|chrono|clap|hdrhistogram|smol|testcontainers-modules)\]\n(.+\n)*",
+                    re.M)
+# Takes the place of the module that starts the container.
+CONTEXT = """\
+#[derive(Debug)]
+pub struct KafkaContext {
+    pub bootstrap_servers: String,
+    pub version: String,
+}
+
+impl KafkaContext {
+    pub async fn shared() -> anyhow::Result<std::sync::Arc<Self>> {
+        let bootstrap_servers = std::env::var("BOOTSTRAP")?;
+        Ok(Self { bootstrap_servers, version: "4.0.0".into() }.into())
+    }
+}
+"""
 TEST_TIMEOUT_S = 120
 # Most tests wait more than they work.
 TESTS_AT_ONCE = 4
@@ -31,13 +47,15 @@ def build(library):
     metadata, = messages(tools.run(["cargo", "metadata", "--format-version=1", "--locked"]))
     manifest = pathlib.Path(next(one["manifest_path"] for one in metadata["packages"] if one["name"] == "rdkafka"))
     place = tools.WORK / manifest.parent.name
-    if not tools.fresh(place, manifest):
+    sources = (manifest, pathlib.Path(__file__))
+    if not tools.fresh(place, *sources):
         shutil.copytree(manifest.parent, place, dirs_exist_ok=True)
         (place / "Cargo.toml").write_text(UNUSED.sub("", manifest.read_text()) + "\n[workspace]\n")
-        tools.built(place, manifest)
+        (place / "tests/utils/containers.rs").write_text(CONTEXT)
+        tools.built(place, *sources)
     (place / "rdkafka.pc").write_text(f"Name: rdkafka\nDescription: -\nVersion: {library.name.split('+')[1]}\n"
                                       f"Libs: -L{library}/src -lrdkafka\n")
-    built = tools.run(["cargo", "test", "--no-run", "--message-format=json", "--test=test_*", "--no-default-features",
+    built = tools.run(["cargo", "test", "--no-run", "--message-format=json", "--test=*", "--no-default-features",
                        "--features=tokio,dynamic-linking"], cwd=place,
                       extra={"PKG_CONFIG_PATH": str(place), "CARGO_TARGET_DIR": str(place / "target"),
                              "CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "0"})
@@ -59,9 +77,8 @@ def run_test(program, test, environment, logs):
 
 def run(bootstrap, logs, only):
     """Yields the outcomes of all tests, or of those in `only`."""
-    upstream.need_address(bootstrap)
     library = tools.librdkafka()
-    environment = {"KAFKA_HOST": bootstrap, "KAFKA_VERSION": "4.0.0", "LD_LIBRARY_PATH": f"{library}/src"}
+    environment = {"BOOTSTRAP": bootstrap, "LD_LIBRARY_PATH": f"{library}/src"}
     tests = [(program, test) for program in build(library)
              for test in re.findall(r"(\S+): test", tools.run([program, "--list"], extra=environment))
              if not only or test in only]
