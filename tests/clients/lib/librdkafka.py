@@ -53,7 +53,7 @@ def run_row(work, bootstrap, logs, test, part, protocols):
 
 def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario="default", client="", variables=None):
     """A result and, when it did not pass, why. `whole` leaves out no slow part of the test. `client` has
-    more lines for its settings, and `variables` adds to its environment."""
+    more lines for its settings, and `variables` changes its environment."""
     name = test if part is None else f"{test} {part}"
     place = logs / re.sub(r"\W+", "-", f"{name} {protocol}")
     place.mkdir(parents=True, exist_ok=True)
@@ -62,7 +62,6 @@ def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario=
     (place / "test.conf").write_text(settings + CLIENT_SETTINGS.get(test, "") + client)
     environment = {
         **os.environ,
-        **(variables or {}),
         "BROKERS": bootstrap,
         "RDKAFKA_TEST_CONF": str(place / "test.conf"),
         "TEST_KAFKA_VERSION": "4.0.0",
@@ -70,6 +69,7 @@ def run_test(work, bootstrap, logs, test, part, protocol, whole=False, scenario=
         "TEST_SCENARIO": scenario,
         "TEST_CONSUMER_GROUP_PROTOCOL": protocol,
         "LD_LIBRARY_PATH": f"{work}/src:{work}/src-cpp",
+        **(variables or {}),
     }
     # With CI set the runner turns other things on, and a developer's run would differ.
     environment.pop("CI", None)
