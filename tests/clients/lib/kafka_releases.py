@@ -15,7 +15,7 @@ from lib.outcome import Outcome
 NAME = "kafka-releases"
 TIMEOUT_S = 1_800
 # These start nodes of their own, or need what only StreamBus has.
-OURS = ("faults::", "silent_leader::", "conditions::")
+OURS = ("faults::", "silent_leader::", "conditions::", "views::")
 # The tests that need more than a release has. The client's README lists the features.
 SHARE_GROUPS = ("a_job_that_is_dropped",)
 CONSUMER_PROTOCOL = ("a_static_member_returns", "a_member_reads_a_namesake")
