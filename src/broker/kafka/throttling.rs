@@ -125,10 +125,16 @@ impl Broker {
         if !account.is_informed() {
             quotas::inform(&self.shard.messenger, &self.shard.quotas, &account).await;
         }
-        let debt = account.delay(Rate::Requests, now());
+        let mut debt = account.delay(Rate::Requests, now());
         let is_served = debt <= ADDRESS_WAIT_MAX;
         if is_served {
             account.spend(Rate::Requests, 1, now());
+            // The client's next connection may reach another core before the usual report. If it
+            // passed there without a wait, a later one would be closed for the sum of the debts.
+            quotas::inform(&self.shard.messenger, &self.shard.quotas, &account).await;
+            let own_debt = Duration::from_secs(1) / quota.connections_per_second.max(1);
+            let whole_debt = account.delay(Rate::Requests, now());
+            debt = whole_debt.saturating_sub(own_debt);
         }
         // A client that was closed at once would only come back sooner.
         sleep(debt.min(ADDRESS_WAIT_MAX)).await;
