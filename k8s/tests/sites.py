@@ -71,7 +71,9 @@ class Site:
             "-days",
             "90",
         )
-        run(*new, "-subj", "/CN=test authority", "-keyout", "ca.key", "-out", "ca.crt", cwd=folder)
+        # Python refuses an authority that does not state its key's usage.
+        usage = ("-addext", "keyUsage=critical,keyCertSign")
+        run(*new, *usage, "-subj", "/CN=test authority", "-keyout", "ca.key", "-out", "ca.crt", cwd=folder)
         names = f"DNS:{self.host},DNS:*.streambus-nodes.{self.namespace}.svc.cluster.local"
         run(
             *new, "-subj", "/OU=StreamBus nodes/CN=streambus", "-keyout", "tls.key", "-out", "tls.crt",
