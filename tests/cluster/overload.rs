@@ -178,7 +178,9 @@ fn clients_that_never_read_are_bounded_and_closed() {
     let request = greedy("bulk", 2, 1, 0);
     let mut deaf: Vec<Wire> = (0..40).map(|_| Wire::connect(broker.core)).collect();
     for wire in &mut deaf {
-        for _ in 0..100 {
+        // Beyond the limit, an answer has one batch. These must still overfill the socket, or no
+        // write would wait.
+        for _ in 0..1_000 {
             // Once its queue is full it is not read any more.
             let _ = wire.send(&request, FETCH);
         }
@@ -198,6 +200,8 @@ fn clients_that_never_read_are_bounded_and_closed() {
         grown / MIB
     );
     for mut wire in deaf {
+        // A read before the deadline would keep the connection open.
+        eventually("it is closed", || wire.send(&request, FETCH).is_err());
         // What was on its way comes, then the end.
         while wire.receive().is_some() {}
     }

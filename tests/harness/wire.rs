@@ -1,6 +1,6 @@
 //! Requests as they lie on the wire, one connection, any version: for what no client library sends.
 
-use std::io::{Read, Write};
+use std::io::{ErrorKind, Read, Write};
 use std::net::{SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -44,7 +44,7 @@ impl Wire {
         self.stream.set_nonblocking(true).unwrap();
         let peeked = self.stream.peek(&mut [0]);
         self.stream.set_nonblocking(false).unwrap();
-        peeked.is_err_and(|error| error.kind() == std::io::ErrorKind::WouldBlock)
+        peeked.is_err_and(|error| error.kind() == ErrorKind::WouldBlock)
     }
 
     /// Goes on with TLS, trusting the authority in this file.
@@ -120,12 +120,23 @@ impl<S: Read + Write> Wire<S> {
         self.stream.write_all(&frame.bytes)
     }
 
+    /// `None` once the broker has closed. Silence fails the test, or it would pass for a close.
+    fn fill(&mut self, bytes: &mut [u8]) -> Option<()> {
+        let read = self.stream.read_exact(bytes).map_err(|error| error.kind());
+        assert_ne!(
+            read,
+            Err(ErrorKind::WouldBlock),
+            "the broker has neither answered nor closed within {PATIENCE:?}"
+        );
+        read.ok()
+    }
+
     /// Reads an answer frame, without its length. `None` once the broker has closed.
     pub fn receive(&mut self) -> Option<Vec<u8>> {
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length).ok()?;
+        self.fill(&mut length)?;
         let mut frame = vec![0; usize::try_from(i32::from_be_bytes(length)).unwrap()];
-        self.stream.read_exact(&mut frame).ok()?;
+        self.fill(&mut frame)?;
         Some(frame)
     }
 
@@ -133,12 +144,12 @@ impl<S: Read + Write> Wire<S> {
     pub fn receive_slowly(&mut self, bytes_per_second: usize) -> Option<Vec<u8>> {
         const PIECE_BYTES: usize = 64 << 10;
         let mut length = [0; 4];
-        self.stream.read_exact(&mut length).ok()?;
+        self.fill(&mut length)?;
         let mut frame = vec![0; usize::try_from(i32::from_be_bytes(length)).unwrap()];
         let began = Instant::now();
         let mut read = 0;
         for piece in frame.chunks_mut(PIECE_BYTES) {
-            self.stream.read_exact(piece).ok()?;
+            self.fill(piece)?;
             read += piece.len();
             let due = Duration::from_millis((read * 1_000 / bytes_per_second) as u64);
             std::thread::sleep(due.saturating_sub(began.elapsed()));
