@@ -31,20 +31,20 @@ struct Market {
 
 impl Market {
     fn new() -> Market {
-        Market::on(Site::without_services())
+        Market::on(Site::without_services(), "")
     }
 
     fn with_services() -> Market {
-        Market::on(Site::new(PROGRAM))
+        Market::on(Site::new(PROGRAM), "")
     }
 
     fn http(&self) -> Http {
         Http::to("http", &self.broker)
     }
 
-    fn on(site: Site) -> Market {
+    fn on(site: Site, settings: &str) -> Market {
         Market {
-            broker: site.start(0, ""),
+            broker: site.start(0, settings),
             _site: site,
             open_ms: an_hour_ago(),
         }

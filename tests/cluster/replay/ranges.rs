@@ -277,7 +277,8 @@ fn a_range_from_the_start_fails_if_all_of_it_is_deleted() {
 
 #[test]
 fn a_recording_of_a_time_has_no_gap_from_compaction() {
-    let market = Market::new();
+    let often = "topics.retention_check_interval_ms=100";
+    let market = Market::on(Site::without_services(), often);
     market.good("topic create t -p 1 --set cleanup.policy=compact --set max.compaction.lag.ms=1 --set min.cleanable.dirty.ratio=0");
     let ticks = [(0, "a"), (1, "b"), (2, "c1"), (3, "d"), (4, "c2"), (5, "e")];
     market.write("t", &ticks.map(|(at, value)| (0, at * MINUTE_MS, value)));
