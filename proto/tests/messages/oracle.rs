@@ -18,6 +18,13 @@ const OWN_DEFAULTS: [(&str, &str); 2] = [
 /// it. Only its bytes are compared.
 const OWN_TAGGED: [&str; 2] = ["viewof", "10000"];
 
+/// A field that keeps its name of Kafka 3 here: its message, our name, and the oracle's.
+const RENAMED: (&str, &str, &str) = (
+    "TxnOffsetCommitRequest",
+    "generationid",
+    "generationidormemberepoch",
+);
+
 /// Samples of each version; two more are made full.
 const SAMPLES: u64 = 30;
 
@@ -44,7 +51,13 @@ fn the_oracle_reads_and_writes_the_same_bytes() {
             let theirs = (oracle.recode)(&ours, version);
             assert_eq!(theirs.as_ref(), Ok(&ours), "{at}");
             let mut ours = fields(&(subject.debug)(&ours, version));
-            let theirs = fields(&(oracle.debug)(&sample.bytes, version));
+            let mut theirs = fields(&(oracle.debug)(&sample.bytes, version));
+            let (renamed_in, our_name, their_name) = RENAMED;
+            for (name, _) in &mut theirs {
+                if message.name == renamed_in && name == their_name {
+                    our_name.clone_into(name);
+                }
+            }
             // The oracle lacks the fields of versions it does not know. A field that it names
             // differently stays in `theirs`, so the comparison still fails.
             ours.retain(|(our, _)| {
