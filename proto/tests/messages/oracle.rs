@@ -18,7 +18,7 @@ const OWN_DEFAULTS: [(&str, &str); 2] = [
 /// it. Only its bytes are compared.
 const OWN_TAGGED: [&str; 2] = ["viewof", "10000"];
 
-/// A field that keeps its name of Kafka 3 here: its message, our name, and the oracle's.
+/// A field that keeps its older name here: its message, our name, and the oracle's.
 const RENAMED: (&str, &str, &str) = (
     "TxnOffsetCommitRequest",
     "generationid",
