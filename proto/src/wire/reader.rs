@@ -1,5 +1,12 @@
 //! Decodes values from a frame.
 
+// A core checks a whole request without a yield. A profile-guided build inlines nothing into the
+// messages that its training has not sent, unless it must.
+#![expect(
+    clippy::inline_always,
+    reason = "a call for each entry makes the check of a large request stall its core"
+)]
+
 use std::borrow::Cow;
 
 use super::{Array, Element, Records};
@@ -109,7 +116,7 @@ impl<'a> Reader<'a> {
     }
 
     /// Counts the entries of an array.
-    #[inline]
+    #[inline(always)]
     fn announce(&mut self, count: usize) -> Result<(), DecodeError> {
         match self.entries_left.checked_sub(count) {
             Some(left) => {
@@ -154,7 +161,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::Truncated`].
-    #[inline]
+    #[inline(always)]
     pub fn take(&mut self, count: usize) -> Result<&'a [u8], DecodeError> {
         match self.rest.split_at_checked(count) {
             Some((taken, rest)) => {
@@ -168,7 +175,7 @@ impl<'a> Reader<'a> {
         }
     }
 
-    #[inline]
+    #[inline(always)]
     fn fixed<const N: usize>(&mut self) -> Result<[u8; N], DecodeError> {
         match self.rest.split_first_chunk::<N>() {
             Some((taken, rest)) => {
@@ -267,7 +274,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError::VarintTooLong`] or [`DecodeError::Truncated`].
-    #[inline]
+    #[inline(always)]
     pub fn uvarint(&mut self) -> Result<u32, DecodeError> {
         // Most are lengths and counts below 127, or zero for no tagged fields. Handle one byte
         // first.
@@ -285,7 +292,7 @@ impl<'a> Reader<'a> {
     }
 
     /// A length that does not exceed the remaining bytes. `None` for null.
-    #[inline]
+    #[inline(always)]
     fn length(
         &mut self,
         fixed: impl FnOnce(&mut Self) -> Result<i64, DecodeError>,
@@ -319,7 +326,7 @@ impl<'a> Reader<'a> {
     }
 
     /// The bytes of a nullable string, not checked for UTF-8.
-    #[inline]
+    #[inline(always)]
     fn text(&mut self) -> Result<Option<&'a [u8]>, DecodeError> {
         match self.length(|reader| reader.i16().map(i64::from))? {
             Some(length) if length > STRING_BYTES_MAX => Err(DecodeError::StringTooLong(length)),
@@ -332,7 +339,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`].
-    #[inline]
+    #[inline(always)]
     pub fn skip_nullable_string(&mut self) -> Result<bool, DecodeError> {
         let Some(text) = self.text()? else {
             return Ok(false);
@@ -346,7 +353,7 @@ impl<'a> Reader<'a> {
         Ok(true)
     }
 
-    #[inline]
+    #[inline(always)]
     fn count_strings(&mut self, count: usize) -> Result<(), DecodeError> {
         let left = self.strings_left.checked_sub(count);
         self.strings_left = left.ok_or(DecodeError::TooManyStrings)?;
@@ -357,7 +364,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`], also for null.
-    #[inline]
+    #[inline(always)]
     pub fn skip_string(&mut self) -> Result<(), DecodeError> {
         if self.skip_nullable_string()? {
             Ok(())
@@ -444,7 +451,7 @@ impl<'a> Reader<'a> {
 
     /// The number of elements that follow, `None` for a null array. An element takes at least one
     /// byte, so a larger count is invalid.
-    #[inline]
+    #[inline(always)]
     fn count(&mut self) -> Result<Option<usize>, DecodeError> {
         let count = self.length(|reader| reader.i32().map(i64::from))?;
         self.announce(count.unwrap_or(0))?;
@@ -455,7 +462,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`].
-    #[inline]
+    #[inline(always)]
     pub fn skip<T: Element<'a>>(&mut self, count: usize, version: i16) -> Result<(), DecodeError> {
         if count > 0 {
             *self = T::skip(self.clone(), count, version)?;
@@ -467,7 +474,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`].
-    #[inline]
+    #[inline(always)]
     pub fn skip_nullable_array<T: Element<'a>>(
         &mut self,
         version: i16,
@@ -481,7 +488,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`], also for null.
-    #[inline]
+    #[inline(always)]
     pub fn skip_array<T: Element<'a>>(&mut self, version: i16) -> Result<(), DecodeError> {
         if self.skip_nullable_array::<T>(version)? {
             Ok(())
@@ -525,7 +532,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`].
-    #[inline]
+    #[inline(always)]
     pub fn tagged(
         &mut self,
         field: impl FnMut(u32, &mut Reader<'a>) -> Result<bool, DecodeError>,
@@ -543,7 +550,7 @@ impl<'a> Reader<'a> {
     ///
     /// # Errors
     /// [`DecodeError`].
-    #[inline]
+    #[inline(always)]
     pub fn skip_tagged(&mut self) -> Result<(), DecodeError> {
         self.tagged(|_, _| Ok(false))
     }
