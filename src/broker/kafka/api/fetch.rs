@@ -326,6 +326,7 @@ async fn read_enough(
             return;
         };
         let wanted = &scope.plan.wanted;
+        reads.waits.reserve(wanted.len());
         for ((key, wanted), outcome) in reads.keys.iter().zip(wanted).zip(&reads.outcomes) {
             if let Ok(key) = *key {
                 let replica = options.replica(fetches, key);
@@ -530,9 +531,11 @@ async fn resolve_reads(
         view_record_bytes,
         ..
     } = reads;
+    // A list that doubles is copied without a yield, which takes milliseconds for a large fetch.
     keys.clear();
     keys.reserve(wanted.len());
     items.clear();
+    items.reserve(wanted.len());
     *has_views = false;
     let mut batch_bytes_max = *view_record_bytes;
     let mut steps = Steps::default();
@@ -600,7 +603,11 @@ struct ResponseTopic<'a> {
 /// needs no list.
 #[derive(Default)]
 struct ResponseTopics<'a> {
-    earlier: Vec<ResponseTopic<'a>>,
+    #[expect(
+        clippy::vec_box,
+        reason = "the list is copied without a yield when it doubles, so it must stay small"
+    )]
+    earlier: Vec<Box<ResponseTopic<'a>>>,
     places: FxHashMap<&'a TopicRef, usize>,
     newest: Option<ResponseTopic<'a>>,
 }
@@ -612,7 +619,7 @@ impl<'a> ResponseTopics<'a> {
         }
         if let Some(other) = self.newest.take_if(|part| part.topic != topic) {
             self.places.insert(other.topic, self.earlier.len());
-            self.earlier.push(other);
+            self.earlier.push(Box::new(other));
         }
         self.newest.get_or_insert_with(|| ResponseTopic {
             topic,
@@ -699,7 +706,8 @@ async fn encode_response(
     }
     let mut records = Vec::new();
     let mut responses = ArrayBuilder::new(reply_to.version, FetchResponse::FLEXIBLE_FROM);
-    for mut part in topics.earlier.into_iter().chain(topics.newest) {
+    let earlier = topics.earlier.into_iter().map(|part| *part);
+    for mut part in earlier.chain(topics.newest) {
         if records.is_empty() {
             records = part.records;
         } else {
