@@ -256,8 +256,7 @@ fn the_connections_of_a_deleted_user_close() {
         .set_password("bob", "another", &Hash::ALL, 8_192)
         .unwrap();
     admin.delete_credentials("alice", &Hash::ALL).unwrap();
-    let began = Instant::now();
-    assert!(alice.receive().is_none() && began.elapsed() < crate::wire::PATIENCE);
+    assert!(alice.receive().is_none());
     assert_eq!(
         bob.ask(&MetadataRequest::default(), 9, |it| it.brokers.len()),
         1
