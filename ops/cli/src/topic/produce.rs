@@ -188,10 +188,9 @@ impl Produce {
         });
         let headers: Vec<(String, String)> = headers.collect::<Result<_, _>>()?;
         let key_separator = self.key_separator.as_ref().map(Separator::as_str);
-        if key_separator.is_some_and(|text| text.is_empty() || text.contains('\n')) {
+        if key_separator.is_some_and(|text| text.contains('\n')) {
             return Err(CliError::Refused(
-                "--key-separator must not be empty, or hold a line break; for = write `-K =`"
-                    .to_owned(),
+                "--key-separator must not hold a line break, which ends the record".to_owned(),
             ));
         }
         if self.key.is_some() && self.key_separator.is_some() {

@@ -15,6 +15,10 @@ impl Separator {
 impl FromArgValue for Separator {
     /// Replaces `\t`, `\n`, `\r`, `\0`, `\\` and `\x00` to `\x7f`. Any other backslash stays.
     fn from_arg_value(value: &str) -> Result<Self, String> {
+        if value.is_empty() {
+            // `-K=` arrives as an empty value.
+            return Err("it must not be empty; for = write `-K =`".to_owned());
+        }
         let mut text = String::new();
         let mut rest = value;
         while let Some((before, after)) = rest.split_once('\\') {
@@ -64,8 +68,17 @@ mod tests {
     }
 
     #[test]
+    fn an_empty_separator_is_refused() {
+        let refusal = Separator::from_arg_value("").unwrap_err();
+        assert!(refusal.contains("`-K =`"), "{refusal}");
+    }
+
+    #[test]
     fn any_bytes_can_be_written_with_escapes() {
         mutated(&[br"\t\x1f\\".to_vec()], |bytes| {
+            if bytes.is_empty() {
+                return;
+            }
             let text = String::from_utf8_lossy(bytes);
             assert!(read(&text).len() <= text.len());
             assert_eq!(read(&text.replace('\\', r"\\").replace('\t', r"\t")), text);
