@@ -48,6 +48,10 @@ fn a_topic_with_its_history_needs_the_key_index() {
     );
     let binary = "/topics/t/latest?keys=eCx5,YQ&key_encoding=base64";
     assert_eq!(values(&faces, binary), json!(["3", "5"]));
+    for slip in ["", "a,,c", "a,%20c", "a%0D", "YQ,&key_encoding=base64"] {
+        let refused = http.bare(400, &format!("GET /topics/t/latest?keys={slip}"));
+        assert!(refused.to_string().contains("only commas"), "{refused}");
+    }
     assert_eq!(http.get("/topics/t/keys/a")["value"], "3");
     http.bare(404, "GET /topics/t/latest?partition=1");
     http.bare(404, "GET /topics/nowhere/latest");
@@ -124,6 +128,22 @@ fn the_later_records_follow_the_latest_ones_also_behind_an_open_transaction() {
             "{flags}: {ran:?}"
         );
     }
+}
+
+#[test]
+fn no_offsets_are_saved_behind_records_that_were_not_printed() {
+    let faces = Faces::of_one("");
+    faces.good("topic create t -p 1 --set cleanup.policy=compact");
+    write(&faces, "a=1");
+    let home = tempfile::tempdir().unwrap();
+    let words = ["topic", "consume", "t", "--latest", "--save-offsets=next"];
+    let mut command = crate::cli::command(faces.nodes[0].core, &words);
+    let closed = std::io::pipe().unwrap().1;
+    let ran = command.current_dir(&home).stdout(closed).output().unwrap();
+    let errors = String::from_utf8(ran.stderr).unwrap();
+    assert_eq!(ran.status.code(), Some(1), "{errors}");
+    assert!(errors.contains("next is not written"), "{errors}");
+    assert!(!home.path().join("next").exists());
 }
 
 #[test]

@@ -27,7 +27,7 @@ pub(super) fn routes() -> Routes {
 struct LatestParams {
     /// Keys with commas. The default is all keys of the topic or the view.
     keys: Option<String>,
-    /// How `keys` spells each key. A key with a comma needs `base64`.
+    /// How `keys` spells each key. A key with a comma, or with a space at an end, needs `base64`.
     #[param(inline)]
     key_encoding: Option<Encoding>,
     /// Indexes with commas. The default is all partitions, if there are 1,000 at most.
@@ -41,10 +41,21 @@ struct LatestParams {
 impl LatestParams {
     fn keys(&self) -> Result<Option<Vec<Vec<u8>>>, ApiError> {
         let encoding = self.key_encoding.unwrap_or_default();
-        let decode = |key| encoding.decode("a key", key);
-        let list = self.keys.as_deref();
-        list.map(|list| list.split(',').map(decode).collect::<Result<_, _>>())
-            .transpose()
+        let decode = |(key, number): (&str, usize)| {
+            // Such a slip would look like a key without a record.
+            if key.is_empty() || (encoding == Encoding::Text && key.trim() != key) {
+                return Err(ApiError::bad_request(format!(
+                    "entry {number} of keys is empty, or has a space at an end; put only commas \
+                     between keys, or pass key_encoding=base64, where = is the empty key"
+                )));
+            }
+            encoding.decode("a key", key)
+        };
+        let Some(list) = &self.keys else {
+            return Ok(None);
+        };
+        let keys = list.split(',').zip(1..).map(decode);
+        keys.collect::<Result<_, _>>().map(Some)
     }
 }
 

@@ -100,7 +100,8 @@ pub(super) struct Consume {
     /// byte; may be repeated
     #[argh(option)]
     keys: Vec<String>,
-    /// with --latest, write where the later records begin to this file, for --from from-file:PATH
+    /// with --latest, write where the later records begin to this file, for --from from-file:PATH;
+    /// not with --follow or --count
     #[argh(option)]
     save_offsets: Option<PathBuf>,
     /// print keys too, with this text between key and value; \t is a tab
@@ -341,13 +342,17 @@ impl Consume {
         note_open_transactions(client, partitions);
         let positions = print_latest(client, partitions, printer)?;
         progress.advance(printer.printed);
-        if printer.is_done() {
-            return Ok(());
-        }
         if let Some(path) = &self.save_offsets {
+            // A reader that goes on from these offsets would lack the keys that were not printed.
+            if let Some(error) = &printer.failure {
+                let path = path.display();
+                return Err(CliError::Refused(format!(
+                    "{path} is not written, because records were not printed: {error}"
+                )));
+            }
             save_positions(path, &positions)?;
         }
-        if !self.is_open_ended() {
+        if printer.is_done() || !self.is_open_ended() {
             return Ok(());
         }
         let starts = positions.iter();
