@@ -2,6 +2,7 @@
 
 import contextlib
 import math
+import os
 import sys
 import threading
 import time
@@ -32,6 +33,17 @@ def stack_of(name: str) -> str:
     return "".join(line for frame in found for line in traceback.format_stack(frame))
 
 
+def raise_priority() -> None:
+    """Lets this thread run ahead of the nodes, if the user is root. What the thread starts keeps the usual priority.
+
+    The loads share Python's lock, and each polled record passes it on. If a load waits for a busy CPU at each pass, a
+    member of a group reads only a few records a second. Lowering the nodes instead would starve their logins.
+    """
+    os.sched_setscheduler(0, os.SCHED_OTHER | os.SCHED_RESET_ON_FORK, os.sched_param(0))
+    with contextlib.suppress(PermissionError):
+        os.nice(-10)
+
+
 class Load:
     def __init__(self, name: str, stream: Stream | None = None) -> None:
         self.name, self.stream = name, stream
@@ -60,6 +72,7 @@ class Supervisor:
 
     def _run(self, load: Load) -> None:
         try:
+            raise_priority()
             while True:
                 load.step()
         except Exception as error:
@@ -90,10 +103,13 @@ class Supervisor:
     def catch_up(self, rounds: int = 0) -> str:
         """Waits until all records that are due now are verified, and for more rounds. Returns the slowest load."""
         goals = {load: self.due(load.stream) if load.stream else load.progress() + rounds for load in self.loads}
+        firsts = {load: load.progress() for load in goals}
         deadline, slowest = time.monotonic() + STALL_S, "none"
-        while behind := [load.name for load, goal in goals.items() if load.progress() < goal]:
-            require(time.monotonic() < deadline, f"{behind} have not caught up in {STALL_S} s")
-            slowest = behind[0]
+        while behind := [load for load, goal in goals.items() if load.progress() < goal]:
+            # The way that a load has come tells a slow load from one that stands still.
+            ways = (f"{load.name} came from {firsts[load]} to {load.progress()} of {goals[load]}" for load in behind)
+            require(time.monotonic() < deadline, f"loads have not caught up in {STALL_S} s: {'; '.join(ways)}")
+            slowest = behind[0].name
             self.sleep(0.1)
         return slowest
 

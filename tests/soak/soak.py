@@ -19,7 +19,7 @@ from disks import BedWithDisks
 from faults import FAILED_DISK, FAULTS, Fault, schedule
 from launcher import Bed, wait_until
 from levels import Levels
-from load import Supervisor, say
+from load import Supervisor, raise_priority, say
 from records import PARTITIONS
 from suite import conclude
 from workload import Workload
@@ -152,6 +152,7 @@ def main(options: argparse.Namespace) -> int:
     os.makedirs(options.logs, exist_ok=True)
     logging.Formatter.converter = time.gmtime
     logging.basicConfig(filename=f"{options.logs}/clients.log", filemode="w", format="%(asctime)s %(name)s %(message)s")
+    raise_priority()
     say(f"seed {options.seed}; the logs are in {options.logs}")
     try:
         return Soak(options).run()
