@@ -32,7 +32,7 @@ class Chores:
     def __init__(self, supervisor: Supervisor, east: Bed, west: Bed, streams: list[tuple[User, Stream]]) -> None:
         self._patiently, self._east, self._west, self._streams = supervisor.patiently, east, west, streams
         self._backups = tempfile.mkdtemp(prefix="backups-")
-        self.may_prune = False
+        self.may_prune = self.is_finalized = False
         self.overdue: dict[str, int] = {}
 
     def reread(self, turn: int) -> None:
@@ -51,7 +51,9 @@ class Chores:
             east.run("backup", "prune", "--from", self._backups, "--keep-last=2", "--grace=0s")
         east.run("backup", "verify", "--from", self._backups)
         topic, copy = stream.topic if user is east else f"{TENANT}/{stream.topic}", f"restored-{turn}"
-        self._patiently(west.run, "backup", "restore", "--from", self._backups, "--topic", topic, "--as", copy)
+        # An older cluster version cannot hold retention back, and refuses records that would soon expire.
+        keep = [] if self.is_finalized else ["--set=retention.ms=-1"]
+        self._patiently(west.run, "backup", "restore", "--from", self._backups, "--topic", topic, "--as", copy, *keep)
         scan(west, stream, copy, count)
         self._patiently(expect, west, f"DELETE /api/v1/topics/{copy}", None, 404)
 

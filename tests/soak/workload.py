@@ -128,6 +128,7 @@ class Workload:
     def start_views(self) -> None:
         """The loads that need cluster version 6: views, `write.caching=local` and the key index."""
         operator, patiently = self._east.operator, self._supervisor.patiently
+        self._chores.is_finalized = True
         self._create(operator, BUFFERED, "write.caching=local", "key.index=true")
         ticks = self._stream(BUFFERED, 10, pad_bytes=400)
         self._write(operator, ticks, "zstd")
